@@ -1,27 +1,27 @@
 /**
- * The list of benchmarks. Each is a program whose module comment explains its arguments.
+ * The list of benchmarks. Each one is a program whose module comment documents its arguments.
  *
  * @module
  */
 
-/** One benchmark. */
+/** An entry of the benchmark list. */
 export interface Benchmark {
-  /** What it measures, in one line. */
+  /** One-line description for the usage text. */
   readonly summary: string;
   readonly program: URL;
-  /** The program answers `--help` itself. */
+  /** Whether the program handles `--help` itself. */
   readonly hasHelp?: boolean;
 }
 
-/** All benchmarks, by the name that `deno task benchmarks` takes. */
+/** All benchmarks, keyed by their name in `deno task benchmarks NAME`. */
 export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   compare: {
-    summary: "this version in turns with Kafka, Redis and another version",
+    summary: "this version compared with Kafka, Redis and another version",
     program: new URL("peers/main.ts", import.meta.url),
     hasHelp: true,
   },
   "compare-storage": {
-    summary: "the storage engine beside other engines",
+    summary: "the storage engine compared with other engines",
     program: new URL("peers/storage.ts", import.meta.url),
   },
   "compare-workers": {
@@ -49,7 +49,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("peers/bucket.ts", import.meta.url),
   },
   "tiered-reads": {
-    summary: "reads from a slow bucket beside reads from a disk",
+    summary: "reads from a slow bucket compared with local reads",
     program: new URL("./cluster/tiered_storage.ts", import.meta.url),
   },
   "sealed-reads": {
@@ -69,7 +69,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("cluster/failover.ts", import.meta.url),
   },
   "client-pauses": {
-    summary: "pauses of clients at kills and rolling restarts",
+    summary: "client stalls during node kills and rolling restarts",
     program: new URL("cluster/clients.ts", import.meta.url),
   },
   scaling: {
@@ -84,7 +84,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "many consumer groups on one node",
     program: new URL("scaling/groups.ts", import.meta.url),
   },
-  "lone-appends": {
+  "single-appends": {
     summary: "appends of one message to each of many partitions",
     program: new URL("./scaling/single_appends.ts", import.meta.url),
   },
@@ -97,7 +97,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("scaling/aged_metadata.ts", import.meta.url),
   },
   "aged-cluster": {
-    summary: "failover, join and restore of a simulated old cluster",
+    summary: "failover, join and restore of a simulated long-running cluster",
     program: new URL("scaling/aged_cluster.ts", import.meta.url),
   },
   attacks: {

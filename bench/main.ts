@@ -1,6 +1,6 @@
 /**
- * The entry point of all benchmarks: `deno task benchmarks [NAME [ARGUMENT…]]`. It lists them, explains one, or runs one
- * in a process of its own.
+ * The entry point of all benchmarks: `deno task benchmarks [NAME [ARGUMENT…]]`. Lists the benchmarks, prints the help
+ * of one, or runs one in a child process.
  *
  * @module
  */
@@ -22,7 +22,7 @@ function usage(): string {
       `  ${name.padEnd(width)}  ${summary}`
     ),
     "",
-    "They start their own nodes. To measure a running cluster, use `walrus bench`.",
+    "Benchmarks start their own nodes. To measure a running cluster, use `walrus bench`.",
   ].join("\n");
 }
 
@@ -35,7 +35,7 @@ async function run(program: URL, args: readonly string[]): Promise<number> {
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", fileURLToPath(program), ...args],
   }).spawn();
-  // The terminal sends Ctrl-C to the benchmark, too. Wait until it has stopped its nodes.
+  // The terminal also sends Ctrl-C to the benchmark. Wait until it has stopped its nodes.
   Deno.addSignalListener("SIGINT", () => {});
   if (Deno.build.os !== "windows") Deno.addSignalListener("SIGTERM", () => child.kill("SIGTERM"));
   return (await child.status).code;

@@ -10,7 +10,7 @@ async function run(...args: string[]): Promise<{ code: number; text: string }> {
   return { code, text: new TextDecoder().decode(code === 0 ? stdout : stderr) };
 }
 
-Deno.test("deno task benchmarks explains a benchmark, and lists all for an unknown name", async () => {
+Deno.test("deno task benchmarks prints a benchmark's help, and lists all benchmarks for an unknown name", async () => {
   const help = await run("idle", "--help");
   assert.equal(help.code, 0);
   assert.match(help.text, /^`deno task benchmarks idle \[SECONDS\]`/);
@@ -19,7 +19,7 @@ Deno.test("deno task benchmarks explains a benchmark, and lists all for an unkno
   for (const name of Object.keys(BENCHMARKS)) assert.ok(unknown.text.includes(`  ${name} `), name);
 });
 
-Deno.test("The module comment of each benchmark has its command", () => {
+Deno.test("The module comment of each benchmark contains its command", () => {
   for (const [name, { program }] of Object.entries(BENCHMARKS)) {
     const [comment] = Deno.readTextFileSync(program).split("@module");
     assert.match(comment!, new RegExp(`deno task benchmarks ${name}[ \`]`));

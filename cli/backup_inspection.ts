@@ -27,9 +27,9 @@ import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.
 import {
   bytesText,
   lossesOf,
-  notesOf,
   offerOf,
   restorePointLine,
+  warningsOf,
   withPlan,
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
@@ -54,7 +54,7 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       `${counted(state.users.byName.size, "user")}\n`,
       `${counted(restorePoints.length, "restore point")} available for --at, `,
       `from ${isoText(restorePoints[0]!.timeMs)} to ${isoText(restorePoints.at(-1)!.timeMs)}\n`,
-      ...notesOf(plan),
+      ...warningsOf(plan),
     ].join(""));
     const losses = lossesOf(plan, await findMissing(plan), { isInPart: true });
     parts.output.out(losses.join(""));
@@ -88,7 +88,7 @@ export function verifyBackup(
     const report = { clusterId, time, bytes, holes, lostOffsetsSegments, corruptObjects };
     const lines = [
       restorePointLine(plan),
-      ...notesOf(plan),
+      ...warningsOf(plan),
       ...corruptObjects.map((name) => `NOTE ${name} is corrupt or missing\n`),
       ...losses.length > 0 ? losses : ["No problems found: all data is readable.\n"],
     ];
@@ -125,7 +125,7 @@ export function dumpBackup(
       losses.push(`${unreadable} more are in batches that can't be decompressed\n`);
     }
     const summary = `${count} messages as of ${isoText(plan.restorePoint.timeMs)}\n`;
-    output.error([summary, ...notesOf(plan), ...losses].join(""));
+    output.error([summary, ...warningsOf(plan), ...losses].join(""));
     return losses.length > 0 ? EXIT.failure : count === 0 ? EXIT.empty : EXIT.ok;
   });
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { inFolder } from "../tests/helpers/world/mod.ts";
-import { PlayedS3, s3Refusal } from "../tests/helpers/world/played_s3.ts";
+import { FakeS3, s3ErrorResponse } from "../tests/helpers/world/fake_s3.ts";
 import { SimClock } from "../tests/sim/world/clock.ts";
 import { SimBucket } from "../tests/sim/world/sim_bucket.ts";
 import type { ObjectStore } from "../world/mod.ts";
@@ -8,7 +8,7 @@ import { checkBucket } from "./bucket_checks.ts";
 
 const MAIN = new URL("../main.ts", import.meta.url).pathname;
 
-/** Runs the checks on a simulated bucket. `change` returns the calls that replace the store's own. */
+/** Runs the checks on a simulated bucket. `change` returns overrides for the object store's methods. */
 async function problemsOf(
   change: (bucket: SimBucket, store: ObjectStore) => Partial<ObjectStore> | void,
   signal = new AbortController().signal,
@@ -24,7 +24,7 @@ async function problemsOf(
   return { problems: problems.join("\n"), left: bucket.names() };
 }
 
-Deno.test("checkBucket() finds each fault of a store, and deletes its objects", async () => {
+Deno.test("checkBucket() detects each fault of an object store, and deletes its objects", async () => {
   const { left, problems } = await problemsOf((bucket, store) => {
     bucket.hasCreateOnly = false;
     bucket.dateErrorMs = 600_000;
@@ -36,7 +36,7 @@ Deno.test("checkBucket() finds each fault of a store, and deletes its objects", 
   });
   assert.deepEqual(problems.split("\n").map((line) => line.split(":")[0]), [
     "warn conditional create",
-    "warn the store's clock",
+    "warn clock skew",
     "fail write 17 MiB (multipart), and read it in ranges",
     "fail copy an object",
     "fail list more than one page",
@@ -44,7 +44,7 @@ Deno.test("checkBucket() finds each fault of a store, and deletes its objects", 
   assert.deepEqual(left, []);
 });
 
-Deno.test("checkBucket() leaves few objects in a store that denies deletions", async () => {
+Deno.test("checkBucket() leaves few objects in an object store that denies deletions", async () => {
   const { left, problems } = await problemsOf((bucket) => {
     bucket.intercept = ({ kind }) => kind === "delete" ? "denied" : undefined;
   });
@@ -66,7 +66,7 @@ async function walrus(args: string[], env: Record<string, string> = {}) {
   return { code, text: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }
 
-Deno.test("walrus check-bucket accepts a directory, and leaves it as it was", () =>
+Deno.test("walrus check-bucket accepts a directory, and leaves it unchanged", () =>
   inFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/mine`, "");
     const { code, text } = await walrus(["check-bucket", `file://${folder}`]);
@@ -75,8 +75,8 @@ Deno.test("walrus check-bucket accepts a directory, and leaves it as it was", ()
     assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["mine"]);
   }));
 
-Deno.test("walrus check-bucket and verify give the store's advice", async () => {
-  await using server = new PlayedS3(() => s3Refusal(403, "SecondLevelDomainForbidden"));
+Deno.test("walrus check-bucket and verify print the advice for an object store error", async () => {
+  await using server = new FakeS3(() => s3ErrorResponse(403, "SecondLevelDomainForbidden"));
   for (const command of [["check-bucket"], ["verify", "--from"]]) {
     const { code, text } = await walrus([...command, "s3://backups/prod"], server.environment);
     assert.match(text, /Set WALRUS_S3_ADDRESSING_STYLE=virtual\./);

@@ -19,7 +19,7 @@ import { workerInSource, type WorkerSource } from "./workers.ts";
 /** A call fails if the worker makes no progress on it for this many milliseconds. A network mount can hang. */
 const STALLED_MS = 300_000;
 /** Maximum number of body bytes that the main thread copies in one event loop turn. */
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 /** Configuration of the worker. */
 export interface BucketSettings {
@@ -69,7 +69,7 @@ export function openBucket(
   return {
     url,
     put: (name, body, options) =>
-      thread.call("put", { args: [name, options], stream: piecesOf(body) }),
+      thread.call("put", { args: [name, options], stream: chunksOf(body) }),
     buildObject: ({ fingerprint, steps: stream, ...plan }, target) =>
       thread.call("buildObject", { args: [plan, target], stream, fingerprint }),
     get: calling("get"),
@@ -147,10 +147,10 @@ class BucketThread {
   }
 
   /** Terminates the worker and fails all pending calls. The next call starts a new worker. */
-  #end(why: string): void {
+  #end(reason: string): void {
     this.#worker?.then((worker) => worker.terminate(), () => {});
     this.#worker = null;
-    for (const [, call] of this.#calls) call.reject(new ObjectStoreError("unavailable", why));
+    for (const [, call] of this.#calls) call.reject(new ObjectStoreError("unavailable", reason));
   }
 
   #send(worker: Worker, message: ToBucket): void {
@@ -183,8 +183,8 @@ class BucketThread {
 }
 
 /** Yields copies, because posting a view to a worker would clone its entire underlying buffer. */
-async function* piecesOf(body: ObjectBody): AsyncGenerator<Uint8Array> {
+async function* chunksOf(body: ObjectBody): AsyncGenerator<Uint8Array> {
   for await (const bytes of body instanceof Uint8Array ? [body] : body) {
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.slice(at, at + PIECE_BYTES);
+    for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.slice(at, at + CHUNK_BYTES);
   }
 }

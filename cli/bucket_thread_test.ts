@@ -8,7 +8,7 @@ import { checkObjectStore } from "../tests/helpers/world/object_store_contract.t
 import { openBucket } from "./bucket_thread.ts";
 import { workerInSource } from "./workers.ts";
 
-Deno.test("openBucket() gives an ObjectStore, until it is closed", (t) =>
+Deno.test("openBucket() returns an ObjectStore that works until it is closed", (t) =>
   inFolder(async (folder) => {
     const bucket = openBucket(`file://${folder}`);
     await checkObjectStore(t, bucket, { hasManyObjects: false });
@@ -18,7 +18,7 @@ Deno.test("openBucket() gives an ObjectStore, until it is closed", (t) =>
     await assert.rejects(bucket.nowMs(), { kind: "unavailable" });
   }));
 
-Deno.test("openBucket() makes of a store's files the object that the store's thread would make", () =>
+Deno.test("openBucket() builds the same object from a log store's files as the main thread", () =>
   inFolder(async (folder) => {
     const dataDir = `${folder}/data`, disk = await openDisk({ directory: dataDir });
     const { crc32c } = disk,
@@ -60,7 +60,7 @@ Deno.test("openBucket() makes of a store's files the object that the store's thr
     await disk.close();
   }));
 
-Deno.test("openBucket() starts another thread when one has failed", () =>
+Deno.test("openBucket() starts a new thread after a thread fails", () =>
   inFolder(async (folder) => {
     const addresses = [await workerInSource("bucket"), "data:text/javascript,throw Error('boom')"];
     const bucket = openBucket(`file://${folder}`, () => Promise.resolve(addresses.pop()!));
@@ -69,7 +69,7 @@ Deno.test("openBucket() starts another thread when one has failed", () =>
     bucket.close();
   }));
 
-Deno.test("openBucket() sends no more than its limit, for all uploads together", () =>
+Deno.test("openBucket() applies one rate limit to all uploads", () =>
   inFolder(async (folder) => {
     const bucket = openBucket(`file://${folder}`, workerInSource, { bytesPerSecond: 2_000_000 });
     await bucket.nowMs();

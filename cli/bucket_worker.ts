@@ -124,13 +124,13 @@ class BucketWorker {
 
   async *#limited(body: ObjectBody): AsyncGenerator<Uint8Array> {
     const bytesPerMs = this.#settings.bytesPerSecond / 1000;
-    for await (const piece of body instanceof Uint8Array ? [body] : body) {
+    for await (const chunk of body instanceof Uint8Array ? [body] : body) {
       if (bytesPerMs > 0) {
         const nowMs = this.#clock.nowMs(), waitMs = Math.max(0, this.#nextChunkMs - nowMs);
-        this.#nextChunkMs = nowMs + waitMs + piece.length / bytesPerMs;
+        this.#nextChunkMs = nowMs + waitMs + chunk.length / bytesPerMs;
         if (waitMs >= 1) await sleep(this.#clock, waitMs);
       }
-      yield piece;
+      yield chunk;
     }
   }
 }

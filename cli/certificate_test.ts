@@ -10,7 +10,7 @@ import { identityIn, watchCertificate } from "./certificate.ts";
 
 const DAY_MS = 86_400_000;
 
-/** Its key was thrown away. */
+/** A certificate whose private key was discarded. */
 const CERTIFICATE = `-----BEGIN CERTIFICATE-----
 MIIBdTCCARugAwIBAgIUV+Q0azHSXQpjjFdRhlBKYv6gKgwwCgYIKoZIzj0EAwIw
 DzENMAsGA1UEAwwEdGVzdDAgFw0yNjEyMjExNjEwNTRaGA8yMTI2MTEyNzE2MTA1
@@ -23,7 +23,7 @@ dUBdkCWEAiEAlCguRoJkV4btQxincx5zbZVDmPadHCCkmi8QZwrVT34=
 -----END CERTIFICATE-----
 `;
 
-Deno.test("watchCertificate() warns each day of the last thirty, until another certificate is in use", async () => {
+Deno.test("watchCertificate() warns daily in the last 30 days, until the certificate is replaced", async () => {
   const clock = new SimClock();
   const startMs = clock.wallMs();
   const days: number[] = [];
@@ -45,26 +45,26 @@ Deno.test("watchCertificate() warns each day of the last thirty, until another c
   assert.equal(days.length, 3);
 });
 
-Deno.test("identityIn() refuses a key of another certificate, no key, and an encrypted one", () => {
+Deno.test("identityIn() rejects a mismatched, missing or encrypted key", () => {
   const none = "-----BEGIN CERTIFICATE-----\nbm90IG9uZQ==\n-----END CERTIFICATE-----\n";
   for (const certificate of [none, "-----BEGIN"]) {
-    throws(() => identityIn({ certificate, key: "" }), /--tls-cert has no certificate in it/);
+    throws(() => identityIn({ certificate, key: "" }), /--tls-cert file contains no certificate/);
   }
   const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const exported = (more = {}) =>
     privateKey.export({ type: "pkcs8", format: "pem", ...more }).toString();
   const find = (key: string) => () => identityIn({ certificate: CERTIFICATE, key });
-  throws(find(exported()), /doesn't belong to the certificate/);
-  throws(find(CERTIFICATE), /has no private key/);
+  throws(find(exported()), /doesn't match the certificate/);
+  throws(find(CERTIFICATE), /contains no private key/);
   const encrypted = exported({ cipher: "aes-256-cbc", passphrase: "x" });
-  throws(find(encrypted), /key of --tls-key is encrypted.*openssl pkey/);
+  throws(find(encrypted), /key in --tls-key is encrypted.*openssl pkey/);
   const old =
     "-----BEGIN EC PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nx\n-----END EC PRIVATE KEY-----";
-  throws(find(old), /key of --tls-key is encrypted/);
+  throws(find(old), /key in --tls-key is encrypted/);
 });
 
 testThatNeeds("openssl")(
-  "identityIn() finds certificate and key in one file, whatever else is there",
+  "identityIn() finds the certificate and key in one file, and ignores other content",
   async () => {
     await inFolder(async (folder) => {
       const { certificate, key } = await makeCertificates(folder);
@@ -79,7 +79,7 @@ testThatNeeds("openssl")(
       ];
       for (const text of texts) {
         const identity = identityIn({ certificate: text, key: text });
-        // What a node does with them.
+        // A node uses them in the same way.
         secureContextOf(identity);
         deepStrictEqual(identity.endMs > Date.now(), true);
       }

@@ -42,7 +42,7 @@ export async function runCheckBucket(
     store.close();
     if (leftover !== null) await Deno.remove(leftover).catch(() => {});
   }
-  const countOf = (wanted: string) => findings.filter(({ status }) => status === wanted).length;
+  const countOf = (expected: string) => findings.filter(({ status }) => status === expected).length;
   const usable = countOf("fail") === 0;
   const summary = usable
     ? `Walrus can use ${url}: ${counted(countOf("warn"), "warning")}.`

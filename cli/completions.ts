@@ -11,7 +11,7 @@ import { withSubcommands } from "./common/mod.ts";
 export const SHELLS: readonly string[] = ["bash", "zsh"];
 
 /** A command or subcommand, and its possible completions. */
-interface Place {
+interface CommandWords {
   /** The space-separated words after `walrus` that identify the command. Empty for the root command. */
   path: string;
   /** Possible next words: subcommands, flags and argument choices. */
@@ -20,9 +20,9 @@ interface Place {
 
 /** Returns the script for one of {@link SHELLS}. */
 export function completionsFor(shell: string, program: Command): string {
-  const places = placesOf(program, "");
+  const entries = commandWordsOf(program, "");
   const files = fileFlagsOf(program).join("|");
-  return shell === "zsh" ? zshScript(places, files) : bashScript(places, files);
+  return shell === "zsh" ? zshScript(entries, files) : bashScript(entries, files);
 }
 
 /** Returns the flags whose value is a file or directory path. */
@@ -33,13 +33,13 @@ function fileFlagsOf(program: Command): string[] {
   return [...new Set(flags)].sort();
 }
 
-function placesOf(command: Command, path: string): Place[] {
+function commandWordsOf(command: Command, path: string): CommandWords[] {
   const flags = command.options.filter((option) => !option.hidden).flatMap(flagsOf);
   const choices = command.registeredArguments.flatMap((argument) => argument.argChoices ?? []);
   const names = command.commands.map((child) => child.name());
   const own = { path, words: [...names, ...choices, ...flags, "--help"] };
   const below = command.commands.flatMap((child) =>
-    placesOf(child, path === "" ? child.name() : `${path} ${child.name()}`)
+    commandWordsOf(child, path === "" ? child.name() : `${path} ${child.name()}`)
   );
   return [own, ...below];
 }
@@ -49,29 +49,29 @@ function flagsOf(option: Option): string[] {
 }
 
 /** Returns the branches of a shell `case` statement that maps each command to its completions. */
-function casesOf(places: readonly Place[]): string {
-  return places.map(({ path, words }) => `    "${path}") offers="${words.join(" ")}" ;;`).join(
+function casesOf(entries: readonly CommandWords[]): string {
+  return entries.map(({ path, words }) => `    "${path}") offers="${words.join(" ")}" ;;`).join(
     "\n",
   );
 }
 
 /** Returns a pattern that matches all command paths. Words that don't match are flags or values. */
-function pathPatterns(places: readonly Place[]): string {
-  return places.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
+function pathPatterns(entries: readonly CommandWords[]): string {
+  return entries.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
 }
 
-function bashScript(places: readonly Place[], files: string): string {
+function bashScript(entries: readonly CommandWords[], files: string): string {
   return `# bash completion for walrus
 _walrus() {
   local current="\${COMP_WORDS[COMP_CWORD]}" path="" next offers="" i
   for ((i = 1; i < COMP_CWORD; i++)); do
     next="\${path:+$path }\${COMP_WORDS[i]}"
     case "$next" in
-    ${pathPatterns(places)}) path="$next" ;;
+    ${pathPatterns(entries)}) path="$next" ;;
     esac
   done
   case "$path" in
-${casesOf(places)}
+${casesOf(entries)}
   esac
   case "\${COMP_WORDS[COMP_CWORD-1]}" in
   ${files}) COMPREPLY=($(compgen -f -- "$current")) ;;
@@ -82,7 +82,7 @@ complete -o filenames -F _walrus walrus
 `;
 }
 
-function zshScript(places: readonly Place[], files: string): string {
+function zshScript(entries: readonly CommandWords[], files: string): string {
   return `#compdef walrus
 _walrus() {
   local previous="\${words[CURRENT-1]}" path_="" next i
@@ -91,11 +91,11 @@ _walrus() {
   for ((i = 2; i < CURRENT; i++)); do
     next="\${path_:+$path_ }\${typed[i]}"
     case "$next" in
-    ${pathPatterns(places)}) path_="$next" ;;
+    ${pathPatterns(entries)}) path_="$next" ;;
     esac
   done
   case "$path_" in
-${casesOf(places)}
+${casesOf(entries)}
   esac
   case "$previous" in
   ${files}) _files ;;

@@ -12,7 +12,7 @@ function program(): Command {
   return program.addCommand(shell);
 }
 
-/** Returns the words that bash offers for a command line. The last word is the one at the cursor. */
+/** Returns bash's completions for a command line. The cursor is at the last word. */
 async function completeInBash(...words: string[]): Promise<string[]> {
   const script = `${completionsFor("bash", program())}
 COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _walrus; printf '%s\\n' "\${COMPREPLY[@]}"`;
@@ -23,7 +23,7 @@ COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _walrus; printf '%s\\n' "\${COMPREPLY
 
 Deno.test({
   ...skippable(
-    "completionsFor() makes a bash script that offers the possible next words",
+    "completionsFor() generates a bash script that completes the next word",
     whyNotInstalled("bash"),
   ),
   fn: async () => {
@@ -38,7 +38,7 @@ Deno.test({
   },
 });
 
-Deno.test("completionsFor() makes a zsh script that has every command", () => {
+Deno.test("completionsFor() generates a zsh script with every command", () => {
   const script = completionsFor("zsh", program());
   strictEqual(script.split("\n")[0], "#compdef walrus");
   for (const path of ["serve", "cli", "cli put"]) match(script, new RegExp(`"${path}"\\) offers=`));

@@ -13,8 +13,8 @@ async function catchInProcess(assertion: "assert" | "assertLocal") {
   return [output.code, new TextDecoder().decode(output.stdout).trim()];
 }
 
-Deno.test("logCrashes() ends the process at a broken invariant, before a handler catches it", async () => {
-  const logged = "the process ends with an error that nobody handled";
+Deno.test("logCrashes() terminates the process on a failed assertion, before a handler catches it", async () => {
+  const logged = "unhandled error; the process is exiting";
   assert.deepEqual(await catchInProcess("assert"), [1, logged]);
   assert.deepEqual(await catchInProcess("assertLocal"), [0, "continued"]);
 });

@@ -17,7 +17,7 @@ const MODE_OF_OWNER = 0o700;
 const MODE_OF_OTHERS = 0o077;
 
 /** The configured and the active mount tables. Each line starts with a device and its mount point. */
-const MOUNT_TABLES = { wanted: "/etc/fstab", mounted: "/proc/self/mounts" };
+const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mounts" };
 
 /**
  * Validates the data directory, and creates it if it will contain a log file. Rejects a new directory that contains
@@ -33,7 +33,7 @@ export async function prepareDataDirectory(
   const absent = await isUsed(dataDir) ? undefined : await findUnmounted(dataDir, mountTables);
   if (absent !== undefined) {
     throw new FailureError(
-      `The data directory ${dataDir} is empty and its disk isn't mounted: ${absent} is listed in ${mountTables.wanted}. ` +
+      `The data directory ${dataDir} is empty and its disk isn't mounted: ${absent} is listed in ${mountTables.configured}. ` +
         `Mount the disk, or choose another directory with --data-dir <path>.`,
     );
   }
@@ -127,8 +127,10 @@ async function findUnmounted(
   tables: typeof MOUNT_TABLES,
 ): Promise<string | undefined> {
   const path = await Deno.realPath(dataDir).catch(() => resolve(dataDir));
-  const [wanted, mounted] = await Promise.all([tables.wanted, tables.mounted].map(mountPointsIn));
-  const around = wanted!.filter((point) => point !== "/" && `${path}/`.startsWith(`${point}/`));
+  const [configured, mounted] = await Promise.all(
+    [tables.configured, tables.mounted].map(mountPointsIn),
+  );
+  const around = configured!.filter((point) => point !== "/" && `${path}/`.startsWith(`${point}/`));
   return around.find((point) => !mounted!.includes(point));
 }
 

@@ -9,7 +9,7 @@ import { inFolder } from "../tests/helpers/world/mod.ts";
 const inDataDirectory = (test: (dataDir: string) => Promise<void>) =>
   inFolder((folder) => test(`${folder}/data`));
 
-Deno.test("prepareDataDirectory() refuses a directory with other files, and doesn't change it", () =>
+Deno.test("prepareDataDirectory() rejects a directory with unrelated files, and doesn't change it", () =>
   inDataDirectory(async (dataDir) => {
     await Deno.mkdir(dataDir);
     for (const name of ["checkpoint-a", "letters.txt"]) {
@@ -17,7 +17,7 @@ Deno.test("prepareDataDirectory() refuses a directory with other files, and does
     }
     await assert.rejects(
       prepareDataDirectory(dataDir, [null]),
-      /no Walrus data in it, but other files \(letters\.txt\)/,
+      /unrelated files \(letters\.txt\) and no Walrus data/,
     );
     assert.equal([...Deno.readDirSync(dataDir)].length, 2);
   }));
@@ -34,7 +34,7 @@ Deno.test("prepareDataDirectory() accepts a node's directory without its lock fi
     await prepareDataDirectory(dataDir, [null]);
   }));
 
-Deno.test("prepareDataDirectory() creates the directory if the log file is to be in it", () =>
+Deno.test("prepareDataDirectory() creates the directory if it will contain the log file", () =>
   inDataDirectory(async (dataDir) => {
     const logFile = `${dataDir}/walrus.log`;
     for (let start = 0; start < 2; start++) {
@@ -46,7 +46,7 @@ Deno.test("prepareDataDirectory() creates the directory if the log file is to be
     await assert.rejects(Deno.stat(`${dataDir}2`), "only a log file needs it now");
   }));
 
-Deno.test("restrictPermissions() leaves a node's files to their owner, new ones too, and says so once", () =>
+Deno.test("restrictPermissions() restricts existing and new files to their owner, and logs it once", () =>
   inDataDirectory(async (dataDir) => {
     await Deno.mkdir(dataDir, { mode: 0o755 });
     const disk = await openDisk({ directory: dataDir });
@@ -71,13 +71,13 @@ Deno.test("restrictPermissions() leaves a node's files to their owner, new ones 
     }
   }));
 
-Deno.test("prepareDataDirectory() refuses an empty directory whose disk isn't mounted", () =>
+Deno.test("prepareDataDirectory() rejects an empty directory whose disk isn't mounted", () =>
   inFolder(async (folder) => {
-    const tables = { wanted: `${folder}/fstab`, mounted: `${folder}/mounts` };
+    const tables = { configured: `${folder}/fstab`, mounted: `${folder}/mounts` };
     const point = `${await Deno.realPath(folder)}/the disk`;
     const written = point.replaceAll(" ", "\\040");
     await Deno.writeTextFile(
-      tables.wanted,
+      tables.configured,
       `# ${point}\n/dev/a / ext4\nUUID=b ${written} ext4 defaults\n`,
     );
     await Deno.writeTextFile(tables.mounted, "/dev/a / ext4 rw 0 0\n");
@@ -86,7 +86,7 @@ Deno.test("prepareDataDirectory() refuses an empty directory whose disk isn't mo
     for (const directory of [dataDir, point, `${dataDir}/new`]) {
       await assert.rejects(
         prepareDataDirectory(directory, [null], tables),
-        /its disk isn't mounted: .*the disk is in .*fstab/,
+        /its disk isn't mounted: .*the disk is listed in .*fstab/,
       );
     }
     await prepareDataDirectory(`${point} and another`, [null], tables);
@@ -95,7 +95,7 @@ Deno.test("prepareDataDirectory() refuses an empty directory whose disk isn't mo
       `/dev/a / ext4 rw 0 0\n/dev/b ${written} ext4 rw 0 0\n`,
     );
     await prepareDataDirectory(dataDir, [null], tables);
-    // A node that has used the directory like this goes on.
+    // A node that already uses the directory without the mount still starts.
     await Deno.writeTextFile(tables.mounted, "");
     await Deno.writeTextFile(`${dataDir}/LOCK`, "");
     await prepareDataDirectory(dataDir, [null], tables);

@@ -42,9 +42,9 @@ export function progressText(
 ): string {
   const share = Math.min(1, done / Math.max(1, totalBytes));
   const bar = "#".repeat(Math.floor(share * BAR_CHARS)).padEnd(BAR_CHARS);
-  const pace = bytesPerMs > 0
+  const rateText = bytesPerMs > 0
     ? `, ${bytesText(bytesPerMs * 1000)}/s, ${durationText((totalBytes - done) / bytesPerMs)} left`
     : "";
   const percent = `${Math.floor(100 * share)}`.padStart(3);
-  return `[${bar}] ${percent} %  ${bytesText(done)} of ${bytesText(totalBytes)}${pace}`;
+  return `[${bar}] ${percent} %  ${bytesText(done)} of ${bytesText(totalBytes)}${rateText}`;
 }

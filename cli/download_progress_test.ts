@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { progressText } from "./download_progress.ts";
 
-Deno.test("progressText() shows a bar, and the time that is left once there is a rate", () => {
+Deno.test("progressText() shows a bar, and the remaining time once the rate is known", () => {
   assert.equal(
     progressText({ done: 1e9, totalBytes: 4e9, bytesPerMs: 2e5 }),
     "[######                  ]  25 %  1.0 GB of 4.0 GB, 200 MB/s, 15 s left",

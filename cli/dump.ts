@@ -79,7 +79,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     let printed = 0, hasTransactions = false;
     report = await read((log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
-      if (hasTransactions) return outcomes.note(log, entry);
+      if (hasTransactions) return outcomes.visit(log, entry);
       printed++;
       printAll(log, offset, entry);
     });
@@ -90,9 +90,9 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   }
   if (report === null) throw new FailureError(`${dataDir} contains no Walrus data.`);
   output.error(`${describe(topic, counts, report)}\n`);
-  const isWhole = counts.unreadable === 0 && report.missing.length === 0 &&
+  const isComplete = counts.unreadable === 0 && report.missing.length === 0 &&
     report.bad.every(({ kind }) => kind === "torn");
-  return !isWhole ? EXIT.failure : report.logs.length === 0 ? EXIT.empty : EXIT.ok;
+  return !isComplete ? EXIT.failure : report.logs.length === 0 ? EXIT.empty : EXIT.ok;
 }
 
 /** Returns a key for the producer and partition of a transactional batch or marker, or `null` for other records. */
@@ -110,7 +110,7 @@ class Outcomes {
   readonly #markers: Map<string, { areAborts: boolean[]; passed: number }> = new Map();
 
   /** Records a transaction marker. Called for each record in the first pass. */
-  note(log: string, entry: VisitedEntry): void {
+  visit(log: string, entry: VisitedEntry): void {
     const producer = entry.isBlank ? producerOf(log, entry) : null;
     if (producer === null) return;
     const markers = this.#markers.get(producer) ?? { areAborts: [], passed: 0 };
@@ -144,13 +144,13 @@ function logsOf(
   const ofLibrary = logNameOf(name);
   if (logNames.includes(ofLibrary)) return [ofLibrary];
   const { topic, index } = parsePartitionName(name);
-  const isWanted = ({ partition, segment }: SegmentTarget) => {
+  const isSelected = ({ partition, segment }: SegmentTarget) => {
     const found = parsePartitionName(partition);
     return found.topic === topic && (found.index === index || name === topic) &&
       segment >= first && segment <= last;
   };
   return logNames.map(parseSegmentLogName)
-    .filter((target) => target !== null && isWanted(target))
+    .filter((target) => target !== null && isSelected(target))
     .map((target) => ({ ...target!, ...parsePartitionName(target!.partition) }))
     .sort((a, b) => a.index - b.index || a.segment - b.segment)
     .map(replicaLogNameOf);
@@ -172,10 +172,10 @@ function describe(
   const byPartition = Map.groupBy(targets, ({ partition }) => partition);
   const segments = [...byPartition].map(([partition, found]) => {
     const word = found.length === 1 ? "segment" : "segments";
-    const place = byPartition.size === 1 ? "" : `${partition}, `;
-    return `${place}${word} ${rangesOf(found.map(({ segment }) => segment))}`;
+    const prefix = byPartition.size === 1 ? "" : `${partition}, `;
+    return `${prefix}${word} ${rangesOf(found.map(({ segment }) => segment))}`;
   });
-  const places = segments.length === 0 ? "" : ` of ${segments.join("; ")}`;
+  const location = segments.length === 0 ? "" : ` of ${segments.join("; ")}`;
   const lost = bad.filter(({ kind, log }) => kind === "corrupt" && log !== COLD_LIST_NAME)
     .map(({ log, firstPosition, endPosition }) =>
       `\n${log}: positions ${firstPosition} to ${endPosition - 1} can't be read`
@@ -187,7 +187,7 @@ function describe(
       `\n${undecided} of them are in transactions with no marker on this disk, and may have been aborted`,
     );
   }
-  return `${count} messages${places}${lost.join("")}${absent}`;
+  return `${count} messages${location}${lost.join("")}${absent}`;
 }
 
 /** Formats sorted numbers as ranges: `1–3, 5`. */

@@ -35,7 +35,7 @@ async function dump(topic: string, flags: DumpFlags): Promise<Dumped> {
   return { code, out, error };
 }
 
-/** Makes a node's disk with segments 7, 9 and 10 of a topic. Segment 8 is on other nodes. */
+/** Creates a node's disk with segments 7, 9 and 10 of a topic. Segment 8 is on other nodes. */
 async function nodeDirectory(): Promise<string> {
   const dataDir = await Deno.makeTempDir();
   const disk = await openDisk({ directory: dataDir });
@@ -56,7 +56,7 @@ async function nodeDirectory(): Promise<string> {
   return dataDir;
 }
 
-Deno.test("runDump() prints the entries of a node's segments in order", async () => {
+Deno.test("runDump() prints the messages of a node's segments in order", async () => {
   const dataDir = await nodeDirectory();
   const text = await dump("logs", { dataDir });
   assert.equal(text.out, "entry 7\nentry 7\nentry 9\nentry 9\nentry 10\nentry 10\n");
@@ -77,7 +77,7 @@ Deno.test("runDump() prints the entries of a node's segments in order", async ()
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runDump() prints one partition, or all of a topic one after the other", async () => {
+Deno.test("runDump() prints one partition, or all partitions of a topic in order", async () => {
   const dataDir = await Deno.makeTempDir();
   const disk = await openDisk({ directory: dataDir });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
@@ -97,7 +97,7 @@ Deno.test("runDump() prints one partition, or all of a topic one after the other
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runDump() prints messages of all kinds, and everything that belongs to them in JSON", async () => {
+Deno.test("runDump() prints all kinds of messages, with all their fields in JSON", async () => {
   const dataDir = await Deno.makeTempDir();
   const disk = await openDisk({ directory: dataDir });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
@@ -108,14 +108,14 @@ Deno.test("runDump() prints messages of all kinds, and everything that belongs t
   const { crc32c } = disk;
   const batch = encodeBatch([{ ...message, headers }], { leaderEpoch: 0, crc32c });
   records.addBatch(batch, { messages: 1, timestampMs: 2000 });
-  batch[22] = 4; // As if it were compressed with zstd.
+  batch[22] = 4; // Marks the batch as compressed with zstd.
   records.addBatch(batch, { messages: 1, timestampMs: 2000 });
   await store.create("segment/logs/1").append(records);
   await store.close();
   await disk.close();
   const plain = await dump("logs", { dataDir });
   assert.equal(plain.out, "timed\nv\n");
-  const lost = "1 more are in batches that can't be unpacked";
+  const lost = "1 more are in batches that can't be decompressed";
   assert.equal(plain.error, `2 messages of segment 1\n${lost}\n`);
   assert.equal(plain.code, 1);
   const json = await dump("logs", { dataDir, json: true });
@@ -126,10 +126,10 @@ Deno.test("runDump() prints messages of all kinds, and everything that belongs t
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runDump() prints what is left around damage, and reports what is missing", async () => {
+Deno.test("runDump() skips corrupt frames, and reports the missing messages", async () => {
   const dataDir = await Deno.makeTempDir();
   const walrus = await Walrus.open({ dataDir });
-  // So long that each entry gets its own frame.
+  // Large enough that each message gets its own frame.
   const [a, b, c] = ["a", "b", "c"].map((letter) => letter.repeat(300_000));
   for (const text of [a!, b!, c!]) await walrus.appendForTopic("orders", text);
   await walrus.close();
@@ -146,7 +146,7 @@ Deno.test("runDump() prints what is left around damage, and reports what is miss
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runDump() reports that a damaged cold list may hide segments", async () => {
+Deno.test("runDump() warns that segments may be missing if the cold list is corrupt", async () => {
   const dataDir = await nodeDirectory(), disk = await openDisk({ directory: dataDir });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
   store.get("segment/logs/9")!.seal();
@@ -156,7 +156,7 @@ Deno.test("runDump() reports that a damaged cold list may hide segments", async 
   await store.close();
   await disk.close();
   for (const copy of ["a", "b"]) await Deno.truncate(`${dataDir}/cold-00000001-${copy}`, 10);
-  const warning = "\nThe index of sealed logs is damaged: there may be more messages\n";
+  const warning = "\nThe index of sealed logs is corrupt: some messages may be missing\n";
   for (const topic of ["logs", "logs.old"]) {
     const { code, error } = await dump(topic, { dataDir });
     assert.ok(error.endsWith(warning) && !error.includes("positions"), error);
@@ -173,7 +173,7 @@ Deno.test("runDump() reads a backup without the empty lock file", async () => {
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runDump() leaves out aborted messages, and counts those whose transaction has no end", async () => {
+Deno.test("runDump() omits aborted messages, and counts the messages of open transactions", async () => {
   const dataDir = await Deno.makeTempDir();
   const disk = await openDisk({ directory: dataDir });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });

@@ -8,7 +8,7 @@ function externalMib(): number {
   return Deno.memoryUsage().external / MIB;
 }
 
-/** Calls `collect` until the buffers of this process have at most `mib`. */
+/** Calls `collect` until the process's buffers use at most `mib` MiB. */
 async function collectUntil(mib: number, collect: () => void): Promise<void> {
   for (const endMs = performance.now() + WAIT_MS_MAX; externalMib() > mib;) {
     assert.ok(performance.now() < endMs, `${externalMib()} MiB of buffers are left`);

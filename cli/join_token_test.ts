@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readJoinToken } from "../server/cluster/membership/cluster_keys.ts";
 import { newJoinToken } from "./join_token.ts";
 
-Deno.test("newJoinToken() makes a token for half an hour, from the files of a member", async () => {
+Deno.test("newJoinToken() creates a 30-minute token from a member's data directory", async () => {
   const dataDir = await Deno.makeTempDir();
   const make = () => newJoinToken(dataDir, 1000);
-  await assert.rejects(make, /Can't read .*node.json.* Give the data directory of a node/);
+  await assert.rejects(make, /Can't read .*node.json.* Specify the data directory of a node/);
   const write = (identity: object) =>
     Deno.writeTextFile(`${dataDir}/node.json`, JSON.stringify(identity));
   await write({ nodeId: 1, clusterId: null });

@@ -15,7 +15,7 @@ function limitOf(cgroup: string, mountinfo: string, files: Record<string, string
   return cgroupLimitBytes((path) => all[path] ?? null);
 }
 
-Deno.test("cgroupLimitBytes() finds the lowest limit of version 2, also in a parent", () => {
+Deno.test("cgroupLimitBytes() finds the lowest cgroup v2 limit, including those of ancestors", () => {
   const own = "0::/system.slice/walrus.service\n", unit = "system.slice/walrus.service";
   assert.equal(limitOf(own, V2, { [`${unit}/memory.max`]: "max" }), Infinity);
   const files = { [`${unit}/memory.max`]: "3000", "system.slice/memory.max": "2000" };
@@ -25,7 +25,7 @@ Deno.test("cgroupLimitBytes() finds the lowest limit of version 2, also in a par
   assert.equal(cgroupLimitBytes(() => null), Infinity);
 });
 
-Deno.test("cgroupLimitBytes() finds the limit of version 1, on a host and in a container", () => {
+Deno.test("cgroupLimitBytes() finds the cgroup v1 limit, on a host and in a container", () => {
   const mount = (root: string) =>
     `31 25 0:27 ${root} /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n` +
     "32 25 0:28 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n";
@@ -41,7 +41,7 @@ Deno.test("cgroupLimitBytes() finds the limit of version 1, on a host and in a c
   );
 });
 
-Deno.test("chooseMemoryBytes() takes the flag, the cgroup or half the machine, and warns above the limit", () => {
+Deno.test("chooseMemoryBytes() uses the flag, the cgroup limit or half the RAM, and warns above the limit", () => {
   const choose = (flagMib: number | null, cgroupMib: number) => {
     const levels: string[] = [];
     const logger: Logger = { ...silentLogger, log: (level) => void levels.push(level) };
@@ -55,7 +55,7 @@ Deno.test("chooseMemoryBytes() takes the flag, the cgroup or half the machine, a
   assert.deepEqual(choose(null, 100), [256, true]);
 });
 
-Deno.test("--memory takes the units of systemd and Kubernetes, and refuses less than the minimum", () => {
+Deno.test("--memory accepts systemd and Kubernetes units, and rejects values below the minimum", () => {
   const { parseArg } = makeServeCommand().options.find(({ long }) => long === "--memory")!;
   for (const text of ["512MiB", "512Mi", "512M", "512m", "0.5G", "536870912"]) {
     assert.equal(parseArg!(text, 0), 512 * MIB, text);

@@ -19,7 +19,7 @@ class Process {
   }
 }
 
-Deno.test("MemoryPressure marks the heap only if a young collection has not freed enough", () => {
+Deno.test("MemoryPressure starts marking only if a young-generation collection frees too little", () => {
   assert.deepEqual(
     new Process().collections([100, 600, 750, 640, 750, 740]),
     [null, null, "young", null, "young", "incremental"],
@@ -31,14 +31,14 @@ Deno.test("MemoryPressure stops the node only for memory that the kernel can't e
   assert.equal(new Process().measure(960).collection, "full");
 });
 
-Deno.test("MemoryPressure repeats a collection that has freed nothing only once", () => {
+Deno.test("MemoryPressure retries an ineffective collection only once", () => {
   const process = new Process();
   const collections = process.collections(Array(100).fill(850));
   assert.deepEqual(collections.filter(Boolean), ["young", "incremental", "incremental"]);
   assert.equal(process.measure(850).throttle.isStopped, false);
 });
 
-Deno.test("MemoryPressure stops allocating work during a collection, and only near the budget", () => {
+Deno.test("MemoryPressure pauses allocating work during a collection, and only near the budget", () => {
   const process = new Process();
   assert.deepEqual(process.measure(750, { isCollecting: true }), {
     collection: null,
@@ -48,13 +48,13 @@ Deno.test("MemoryPressure stops allocating work during a collection, and only ne
   assert.ok(process.measure(900, { isCollecting: true }).throttle.afterLargeStepMs > 10_000);
 });
 
-Deno.test("MemoryPressure lets stopped work run although garbage grows all the time", () => {
+Deno.test("MemoryPressure resumes paused work even if garbage keeps growing", () => {
   const process = new Process();
   const stops = [780, 810, 840, 870].map((mib) => process.measure(mib).throttle.isStopped);
   assert.deepEqual(stops, [true, true, false, true]);
 });
 
-Deno.test("MemoryPressure makes room once, before the pause after a large step ends", () => {
+Deno.test("MemoryPressure frees memory once before the pause after a large allocation ends", () => {
   const process = new Process();
   const { afterLargeStepMs } = process.measure(900).throttle;
   const fullsInPause = () =>
@@ -63,7 +63,7 @@ Deno.test("MemoryPressure makes room once, before the pause after a large step e
   assert.deepEqual([fullsInPause(), fullsInPause()], [1, 0]);
 });
 
-Deno.test("MemoryPressure needs no full collection while evictable memory leaves room for a large step", () => {
+Deno.test("MemoryPressure skips the full collection while evictable memory covers a large allocation", () => {
   const remediesAt = (residentMib: number) => {
     const process = new Process();
     const measure = () => process.measure(residentMib, { fileBytes: 100 * MIB });

@@ -10,25 +10,25 @@
 import { getHeapSpaceStatistics } from "node:v8";
 import { type GarbageCollector, trimMalloc } from "./garbage_collector.ts";
 
-const LOOK_EVERY_MS = 2000;
+const CHECK_INTERVAL_MS = 2000;
 /** The old generation must grow by both amounts before a collection, because the pause grows with the heap size. */
 const GROWTH = { bytes: 10 * 1024 * 1024, share: 1 / 8 } as const;
 /** Minimum number of checks between two collections. */
-const LOOKS_MIN = 3;
+const CHECKS_MIN = 3;
 
 /** Decides when a collection is worth its pause. */
 export class GarbageWatch {
   /** Smallest size of the old generation since the last collection was requested. */
   #leastBytes = Infinity;
-  #looks = 0;
+  #checks = 0;
 
   /** Returns whether a collection is due. Call it periodically with the size of the old generation. */
   isDue(oldBytes: number): boolean {
     const least = this.#leastBytes = Math.min(this.#leastBytes, oldBytes);
     const hasGrown = oldBytes - least >= Math.max(GROWTH.bytes, GROWTH.share * least);
-    if (++this.#looks < LOOKS_MIN || !hasGrown) return false;
+    if (++this.#checks < CHECKS_MIN || !hasGrown) return false;
     this.#leastBytes = oldBytes;
-    this.#looks = 0;
+    this.#checks = 0;
     return true;
   }
 }
@@ -42,5 +42,5 @@ export function watchOldGarbage(collector: GarbageCollector): void {
     const old = getHeapSpaceStatistics().find(({ space_name }) => space_name === "old_space");
     wasDue = watch.isDue(old?.space_used_size ?? 0);
     if (wasDue) collector.begin();
-  }, LOOK_EVERY_MS));
+  }, CHECK_INTERVAL_MS));
 }

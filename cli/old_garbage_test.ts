@@ -7,11 +7,11 @@ function dueAt(sizes: readonly number[]): number[] {
   return sizes.filter((mib) => watch.isDue(mib * 1024 * 1024));
 }
 
-Deno.test("GarbageWatch counts growth from what the last collection has left", () => {
+Deno.test("GarbageWatch measures growth from the heap size after the last collection", () => {
   assert.deepEqual(dueAt([50, 55, 59, 60, 52, 58, 61, 62, 62, 62, 62]), [60, 62]);
 });
 
-Deno.test("GarbageWatch lets a large heap grow by more, and a fast one for some time", () => {
+Deno.test("GarbageWatch allows more growth for a large heap, and delays collection for a fast-growing one", () => {
   assert.deepEqual(dueAt([800, 820, 840, 899, 900]), [900]);
   assert.deepEqual(dueAt([0, 20, 40, 60, 80, 100]), [40, 100]);
 });

@@ -26,7 +26,7 @@ import type { BackupFlags, RestoreParts } from "./restore_command.ts";
 /** Maximum number of lines per warning type. */
 const WARNINGS_MAX = 10;
 /** Minimum interval between retry messages for a failing bucket, in milliseconds. */
-const RETRY_NOTE_MS = 10_000;
+const RETRY_LOG_INTERVAL_MS = 10_000;
 
 /** Plans the restore, passes the plan to `use`, and then closes the bucket. */
 export async function withPlan<T>(
@@ -37,9 +37,9 @@ export async function withPlan<T>(
   const opened = await openShim({}), clock = new RealClock();
   const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
   const store = openBucket(from, worker);
-  const notes = new LogLimiter({ intervalMs: RETRY_NOTE_MS });
+  const limiter = new LogLimiter({ intervalMs: RETRY_LOG_INTERVAL_MS });
   const onRetry = ({ message }: Error) => {
-    if (notes.admit(clock.nowMs())) output.error(`Retrying: ${printableText(message)}\n`);
+    if (limiter.admit(clock.nowMs())) output.error(`Retrying: ${printableText(message)}\n`);
   };
   try {
     const backup = await Backup.open(
@@ -88,8 +88,8 @@ export function restorePointLine({ backup, bytes, restorePoint, partitions }: Re
     `${counted(partitions.length, "partition")}, ${bytesText(bytes)}\n`;
 }
 
-/** Returns notes on partitions that are stale or excluded in the restore point. Requires no download. */
-export function notesOf({ cursors, partitions }: RestorePlan): string[] {
+/** Returns warnings about partitions that are stale or excluded in the restore point. Requires no download. */
+export function warningsOf({ cursors, partitions }: RestorePlan): string[] {
   const all = cursors === null ? partitions : [cursors, ...partitions];
   const silent = all.filter(({ status }) => status === "silent");
   const excluded = all.filter(({ info, status }) => status === "excluded" && info.index === 0);

@@ -5,7 +5,7 @@ import { readLines } from "../world/mod.ts";
 const CONFIG = fileURLToPath(new URL("../deno.json", import.meta.url));
 const SIGNALS = new URL("./process_signals.ts", import.meta.url).href;
 
-/** A process that never stops gracefully. Sends the signals, and returns what it says and its exit code. */
+/** Signals a process whose graceful shutdown hangs. Returns its output and exit code. */
 async function killed(stopMsMax: number, signals: Deno.Signal[]): Promise<[string, number]> {
   const program = `
     import { ProcessSignals } from ${JSON.stringify(SIGNALS)};
@@ -32,15 +32,15 @@ async function killed(stopMsMax: number, signals: Deno.Signal[]): Promise<[strin
 }
 
 Deno.test({
-  name: "ProcessSignals ends a process that doesn't stop, at a second signal or after some time",
+  name: "ProcessSignals terminates a hanging shutdown on a second signal or after a timeout",
   ignore: Deno.build.os === "windows",
   fn: async () => {
     deepStrictEqual(await killed(1_000_000, ["SIGTERM", "SIGINT"]), [
-      "a second signal came (SIGINT)",
+      "received a second signal (SIGINT)",
       1,
     ]);
     const [reason, code] = await killed(10, ["SIGTERM"]);
-    match(reason, /did not stop within 0.01 s/);
+    match(reason, /shutdown timed out after 0.01 s/);
     deepStrictEqual(code, 1);
   },
 });

@@ -46,19 +46,19 @@ Deno.test("a usage error doesn't quote the password of a URL", async () => {
   }
 });
 
-/** Runs `walrus cli` with a node. */
+/** Runs `walrus cli` against a node. */
 function cliFor(address: string): typeof run {
   const cli: typeof run = async (...args) => {
     const result = await run("cli", "--addr", address, ...args);
-    // The time of a message differs from run to run.
+    // Message timestamps differ between runs.
     result.out = result.out.replaceAll(/"timestamp_ms":\d+,/g, "");
-    // On a busy machine it may take too long to connect. Then nothing was done.
+    // Connecting may time out on a busy host. The command then had no effect.
     return /Can't connect to .*: timed out after/.test(result.error) ? await cli(...args) : result;
   };
   return cli;
 }
 
-/** Registers a test that runs `walrus cli` with a node. */
+/** Registers a test that runs `walrus cli` against a node. */
 function testCli(name: string, test: (cli: typeof run) => Promise<void>): void {
   Deno.test(name, async () => {
     await using node = await startTestNode();
@@ -66,7 +66,7 @@ function testCli(name: string, test: (cli: typeof run) => Promise<void>): void {
   });
 }
 
-/** The same with a fake node, which can misbehave. */
+/** Registers a test that runs `walrus cli` against a fake node, which can inject faults. */
 function testFake(name: string, test: (cli: typeof run, node: FakeNode) => Promise<void>): void {
   Deno.test(name, async () => {
     await using standIn = await startFakeNode();
@@ -110,7 +110,7 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
     (await cli("topics", "replication", "t", "2")).error,
     /invalid replication factor 2 .* allows 1 to 1/,
   );
-  match((await cli("remove-node", "3")).error, /there is no node 3/);
+  match((await cli("remove-node", "3")).error, /node 3 not found/);
   match((await cli("remove-node", "1")).error, /last/);
   strictEqual((await cli("register", "t", "--config", "fsync")).code, 2);
   match(
@@ -125,7 +125,7 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
 });
 
 testCli(
-  "walrus cli check lists jobs, and fails while nodes that are expected are missing",
+  "walrus cli check lists background jobs, and fails while expected nodes are missing",
   async (cli) => {
     strictEqual((await cli("register", "t", "--replication-factor", "3")).code, 0);
     const { code, out } = await cli("check", "--jobs");
@@ -133,26 +133,26 @@ testCli(
     match(out, /^ +1 +checkpoint +ok /m);
     strictEqual((await cli("check", "--nodes", "2")).code, 1);
     strictEqual((await cli("nodes", "expect", "3")).code, 0);
-    match((await cli("check")).out, /^BAD .* too few replicas: t\. .* 1 of 3 expected nodes/);
+    match((await cli("check")).out, /^BAD .* under-replicated: t\. .* 1 of 3 expected nodes/);
     strictEqual((await cli("nodes", "expect", "1")).code, 0);
     strictEqual((await cli("check")).code, 0);
   },
 );
 
-Deno.test("walrus verify refuses a path that is no data directory", async () => {
+Deno.test("walrus verify rejects a path that is not a data directory", async () => {
   const { code, out, error } = await run("verify", "--data-dir", "/nonexistent/walrus");
   deepStrictEqual([code, out], [1, ""]);
-  match(error, /^walrus: \/nonexistent\/walrus is no Walrus data directory.*\n$/);
+  match(error, /^walrus: \/nonexistent\/walrus is not a Walrus data directory.*\n$/);
 });
 
-testCli("walrus cli get takes many messages, and prints their exact bytes", async (cli) => {
+testCli("walrus cli get consumes many messages, and prints their exact bytes", async (cli) => {
   await cli("register", "t");
   for (const message of ["a\r", "b", "c", "d"]) await cli("put", "t", message);
   strictEqual((await cli("get", "t", "--count", "2")).out, "a\r\nb\n");
   strictEqual((await cli("get", "t", "--all", "--raw")).out, "cd");
 });
 
-testCli("walrus cli get --peek takes no messages", async (cli) => {
+testCli("walrus cli get --peek doesn't advance the cursor", async (cli) => {
   await cli("register", "t");
   strictEqual((await cli("get", "t", "--peek")).code, 3);
   for (const message of ["a", "b", "c"]) await cli("put", "t", message);
@@ -167,11 +167,17 @@ testCli("walrus cli get --peek takes no messages", async (cli) => {
   match((await cli("get", "nobody", "--peek")).error, /unknown topic nobody/);
 });
 
-testCli("walrus cli trim reports what it deleted, and delete --yes doesn't ask", async (cli) => {
+testCli("walrus cli trim reports what it deleted, and delete --yes doesn't prompt", async (cli) => {
   await cli("register", "t");
   for (const message of ["a", "b", "c"]) await cli("put", "t", message);
-  strictEqual((await cli("trim", "t", "2")).out, "OK 2 messages deleted: t begins at 2\n");
-  strictEqual((await cli("trim", "t", "1")).out, "OK 0 messages deleted: t begins at 2\n");
+  strictEqual(
+    (await cli("trim", "t", "2")).out,
+    "OK 2 messages deleted: t now starts at offset 2\n",
+  );
+  strictEqual(
+    (await cli("trim", "t", "1")).out,
+    "OK 0 messages deleted: t now starts at offset 2\n",
+  );
   match((await cli("trim", "t", "4")).error, /4 exceeds the high watermark 3/);
   deepStrictEqual(await cli("delete", "t", "--yes"), { code: 0, out: "OK\n", error: "" });
   const gone = await cli("delete", "t", "--yes");
@@ -179,7 +185,7 @@ testCli("walrus cli trim reports what it deleted, and delete --yes doesn't ask",
   match(gone.error, /^walrus: unknown topic t/);
 });
 
-Deno.test("walrus explains a wrong command line in one line, and returns 2", async () => {
+Deno.test("walrus reports a usage error in one line, and returns 2", async () => {
   const wrong: [string[], RegExp][] = [
     [["serv"], /unknown command 'serv'.*Did you mean serve/],
     [["cli", "gett", "t"], /Unknown command "gett"\. Did you mean get\?/],
@@ -187,11 +193,11 @@ Deno.test("walrus explains a wrong command line in one line, and returns 2", asy
     [["cli", "users", "create", "bob"], /Unknown command "create"\. Did you mean add\?/],
     [["cli", "--adr", "x"], /unknown option '--adr'.*Did you mean --addr/],
     [["cli", "--addr", "x", "metrics"], /HOST:PORT/],
-    [["cli", "put", "t"], /There is no message/],
+    [["cli", "put", "t"], /Missing message/],
     [["cli", "put", "t", "x", "--file", "y"], /not both/],
     [["cli", "get", "t", "--raw", "--json"], /cannot be used with/],
-    [["cli", "get", "a/b"], /Bad topic name "a\/b"/],
-    [["serve", "--node-id", "x"], /whole number/],
+    [["cli", "get", "a/b"], /Invalid topic name "a\/b"/],
+    [["serve", "--node-id", "x"], /Expected an integer/],
     [["bench", "--depth", "0"], /1 to 100000/],
     [["bench", "--topic-prefix", "a b"], /topic-prefix/],
   ];
@@ -203,7 +209,7 @@ Deno.test("walrus explains a wrong command line in one line, and returns 2", asy
   }
 });
 
-Deno.test("walrus help says if there is no such command", async () => {
+Deno.test("walrus help reports an unknown command", async () => {
   for (const args of [["help", "servr"], ["cli", "help", "putt"]]) {
     const { code, out, error } = await run(...args);
     deepStrictEqual([code, out], [2, ""]);
@@ -212,7 +218,7 @@ Deno.test("walrus help says if there is no such command", async () => {
   strictEqual((await run("help", "serve")).code, 0);
 });
 
-testCli("walrus says in the system's words why it can't read a file", async (cli) => {
+testCli("walrus prints the OS error if it can't read a file", async (cli) => {
   await cli("register", "t");
   const unreadable = [
     ["put", "t", "--file", "/nonexistent/x"],
@@ -268,13 +274,13 @@ Deno.test("Every command's help fits a screen and shows two examples", async () 
   }
 });
 
-testCli("walrus cli accepts commands in capitals, as in the protocol", async (cli) => {
+testCli("walrus cli accepts upper-case commands, as in the protocol", async (cli) => {
   deepStrictEqual(await cli("REGISTER", "t"), { code: 0, out: "OK\n", error: "" });
   match((await cli("PUT", "t", "two", "words")).out, /^OK partition 0, offset \d\n$/);
   strictEqual((await cli("GET", "t", "--json")).out, '{"text":"two words"}\n');
 });
 
-testCli("walrus cli groups shows how far groups lag, moves and deletes them", async (cli) => {
+testCli("walrus cli groups shows lag, resets offsets and deletes groups", async (cli) => {
   await cli("register", "t", "--partitions", "2");
   for (let i = 0; i < 3; i++) await cli("put", "t/1", "x");
   await cli("groups", "reset", "billing", "t/1", "--to", "1");
@@ -282,8 +288,8 @@ testCli("walrus cli groups shows how far groups lag, moves and deletes them", as
     (await cli("groups")).out,
     "group    state  members  partitions  lag  topics\nbilling  empty        0           1    2  t\n",
   );
-  const table = "partition  committed  end  lag  since  member\n" +
-    "t/1                1    3    2  -      -\n";
+  const table = "partition  committed  end  lag  last commit  member\n" +
+    "t/1                1    3    2  -            -\n";
   strictEqual((await cli("groups", "billing")).out, table);
   strictEqual(JSON.parse((await cli("groups", "--json")).out).groups[0].name, "billing");
   match((await cli("groups", "nobody")).error, /group nobody not found/);
@@ -293,11 +299,11 @@ testCli("walrus cli groups shows how far groups lag, moves and deletes them", as
     "partition  before  after\nt/1             1      2\nOK\n",
   );
   for (const place of ["beginning", "first", "2026-01-05T10:30Z"]) {
-    match((await cli(...reset, place, "--dry-run")).out, /now +would be\nt\/1 +2 +0\n$/);
+    match((await cli(...reset, place, "--dry-run")).out, /current +new\nt\/1 +2 +0\n$/);
   }
   match(
     (await cli("groups", "reset", "two words", "t", "--to", "end", "--dry-run")).error,
-    /two words had no position in t before/,
+    /two words had no committed offsets in t/,
   );
   deepStrictEqual((await cli(...reset, "tomorrow")).code, 2);
   strictEqual((await cli("groups", "delete", "billing")).out, "OK\n");
@@ -308,8 +314,8 @@ Deno.test("offsetsTable() shows the member of each partition", () => {
   const position = { topic: "t", partition: 1, committed: 1000, end: 3500, lag: 2500, member: "m" };
   const committedTime = new Date(2026, 0, 5, 10, 30).toISOString();
   const members = [{ id: "m", client: "app", host: "::1", partitions: 1 }];
-  deepStrictEqual(offsetsTable({ members, positions: [{ ...position, committedTime }] }), [
-    "partition  committed    end    lag  since                member",
+  deepStrictEqual(offsetsTable({ members, offsets: [{ ...position, committedTime }] }), [
+    "partition  committed    end    lag  last commit          member",
     "t/1            1,000  3,500  2,500  2026-01-05 10:30:00  app at ::1",
   ]);
 });
@@ -353,7 +359,7 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   deepStrictEqual(first, { offset: 0, key: "a", headers, text: "v 1" });
   ok(partition < 3);
   deepStrictEqual(printed.find(({ text }) => text === "v 2").partition, 2);
-  // What tail --json prints is what put --json reads.
+  // put --json reads the output of tail --json.
   await cli("register", "copy");
   const file = await Deno.makeTempFile();
   try {
@@ -382,13 +388,13 @@ testCli("walrus cli topics --settings lists all settings, without a node", async
   }
 });
 
-Deno.test("walrus cli tries its addresses in turn", async () => {
+Deno.test("walrus cli tries its addresses in order", async () => {
   await using standIn = await startFakeNode();
   const answer = await run("cli", "--addr", `127.0.0.1:1,${standIn.address}`, "register", "t");
   deepStrictEqual(answer, { code: 0, out: "OK\n", error: "" });
 });
 
-testCli("walrus cli tail reads from any place and moves no cursor", async (cli) => {
+testCli("walrus cli tail reads from any offset and doesn't move the cursor", async (cli) => {
   await cli("register", "t");
   deepStrictEqual(await cli("tail", "t", "--no-follow"), { code: 3, out: "", error: "EMPTY\n" });
   for (const message of ["a", "b", "c", "d"]) await cli("put", "t", message);
@@ -409,7 +415,7 @@ testCli("walrus cli tail reads from any place and moves no cursor", async (cli) 
   strictEqual((await cli("tail", "t", ...billing)).code, 3);
   await cli("groups", "reset", "billing", "t", "--to", "2");
   strictEqual((await cli("tail", "t", ...billing)).out, "c\nd\n");
-  // A new group that begins at the end misses no message between two runs.
+  // A new group that starts at the end misses no message between two runs.
   strictEqual((await cli("tail", "t", "--group", "nightly", "--no-follow")).code, 3);
   await cli("put", "t", "e");
   strictEqual((await cli("tail", "t", "--group", "nightly", "--no-follow")).out, "e\n");
@@ -428,13 +434,13 @@ testCli(
     deepStrictEqual(await cli(...billing), {
       code: 0,
       out: '{"partition":0,"offset":3,"text":"d"}\n',
-      error: "Skipped 2 messages (offsets 1 to 2): trimmed before they were read.\n",
+      error: "Skipped 2 messages (offsets 1 to 2): deleted before they were read.\n",
     });
     deepStrictEqual(await cli(...billing), { code: 3, out: "", error: "EMPTY\n" });
     const from = await cli("tail", "t", "--from", "2", "--no-follow");
     deepStrictEqual([from.code, from.out], [0, "d\n"]);
     match(from.error, /^Skipped 1 message \(offset 2\)/);
-    // If no message is left, the trimmed ones are reported, too, but only once.
+    // Trimmed messages are also reported if no message remains, but only once.
     await cli("put", "t", "e");
     await cli("trim", "t", "5");
     match((await cli(...billing)).error, /^Skipped 1 message \(offset 4\).*\nEMPTY\n$/);
@@ -460,12 +466,12 @@ testCli("walrus cli shows the cluster as tables and lines, and checks it", async
   deepStrictEqual([look.nodes.length, look.topics[0].name], [1, "t"]);
   deepStrictEqual(await cli("check"), {
     code: 0,
-    out: "OK   1 node, 1 topic, 1 segment: all live, all with their replicas\n",
+    out: "OK   1 node, 1 topic, 1 segment: all live and fully replicated\n",
     error: "",
   });
 });
 
-testFake("walrus cli warns if the storage of the asked node has failed", async (cli, node) => {
+testFake("walrus cli warns if the storage of the queried node has failed", async (cli, node) => {
   const page = {
     id: 1,
     storageFailure: "Read-only file system.",

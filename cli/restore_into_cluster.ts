@@ -12,7 +12,7 @@ import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { lossesOf, notesOf, offerOf, restorePointLine, withPlan } from "./opened_backup.ts";
+import { lossesOf, offerOf, restorePointLine, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** Request timeout. It is long because the final request waits for thousands of logs and a metadata update. */
@@ -34,7 +34,7 @@ export async function restoreIntoCluster(
   try {
     const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
     return await withPlan({ ...flags, runningId }, parts, async (plan) => {
-      output.out([restorePointLine(plan), ...notesOf(plan)].join(""));
+      output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
       const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
       const topic = { name, partitions: partitions.length, settings };
       const { id } = await client.http<Import>("POST /v1/imports", topic);
@@ -57,9 +57,9 @@ async function sendAll(
   const post = (partition: number, offset: number, bytes = new Uint8Array(0) as Uint8Array) =>
     client.http(`POST /v1/imports/${id}/records?partition=${partition}&offset=${offset}`, bytes);
   const waiting = new RecordBatchBuilder();
-  let place = { partition: 0, offset: 0 };
+  let position = { partition: 0, offset: 0 };
   const flush = async () => {
-    if (waiting.count > 0) await post(place.partition, place.offset, waiting.bytes);
+    if (waiting.count > 0) await post(position.partition, position.offset, waiting.bytes);
     waiting.clear();
   };
   // Keep the import alive, because scanning for transaction markers can be slow. The next request reports any failure.
@@ -75,12 +75,12 @@ async function sendAll(
           onProgress,
           async take({ info: { index: partition } }, { bytes, firstOffset: offset }) {
             if (
-              partition !== place.partition || offset !== place.offset + waiting.count
+              partition !== position.partition || offset !== position.offset + waiting.count
             ) await flush();
             for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
               const { end, offsets, recordStart } = reader;
               if (waiting.lengthBytes + end - recordStart > REQUEST_BYTES) await flush();
-              if (waiting.count === 0) place = { partition, offset };
+              if (waiting.count === 0) position = { partition, offset };
               waiting.addPacked(bytes, recordStart, end, offsets);
             }
           },

@@ -21,9 +21,9 @@ import {
   bytesText,
   durationText,
   lossesOf,
-  notesOf,
   offerOf,
   restorePointLine,
+  warningsOf,
   withPlan,
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
@@ -39,25 +39,26 @@ export async function restoreIntoDirectory(
   const { dataDir = "./data", from, nodeId } = flags, { output } = parts;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);
-  return await withPlan(flags, parts, async (whole) => {
+  return await withPlan(flags, parts, async (fullPlan) => {
     const disk = await openDisk({ directory: dataDir });
     try {
       await mustBeFree(disk);
-      output.out([restorePointLine(whole), ...notesOf(whole)].join(""));
-      const room = await freeSpaceOf(dataDir, disk);
-      const isQuick = whole.bytes <= Math.min(room, DOWNLOADED_BYTES_MAX) && isUnfoldable(whole);
+      output.out([restorePointLine(fullPlan), ...warningsOf(fullPlan)].join(""));
+      const availableBytes = await freeSpaceOf(dataDir, disk);
+      const isQuick = fullPlan.bytes <= Math.min(availableBytes, DOWNLOADED_BYTES_MAX) &&
+        isUnfoldable(fullPlan);
       const isAll = flags.download === undefined ? isQuick : flags.download === "all";
-      const plan = isAll ? whole : await leavingInBucket(whole);
-      mustHaveCapacity(plan, { dataDir, room });
+      const plan = isAll ? fullPlan : await leavingInBucket(fullPlan);
+      mustHaveCapacity(plan, { dataDir, availableBytes });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes } = await withProgress(
         { output, totalBytes: plan.bytes },
         (onProgress) => restore(plan, world, { nodeId, onProgress }),
       ).catch((error) => {
         if (error instanceof RestoreError) throw error;
-        const why = describeError(error, { withStack: false }).replace(/\.$/, "");
+        const reason = describeError(error, { withStack: false }).replace(/\.$/, "");
         throw new FailureError(
-          `${why}. The restore is incomplete, so a node can't start from ${dataDir}. ` +
+          `${reason}. The restore is incomplete, so a node can't start from ${dataDir}. ` +
             "Run the same command again to resume it.",
         );
       });
@@ -66,7 +67,7 @@ export async function restoreIntoDirectory(
       if (plan.inBucket?.size) {
         output.out(
           `${
-            bytesText(whole.bytes - plan.bytes)
+            bytesText(fullPlan.bytes - plan.bytes)
           } of older messages remain in the bucket. Nodes read them ` +
             `from there, so each node needs this --bucket. Don't delete its objects while walrus cli check reports them as in use.\n`,
         );
@@ -96,12 +97,12 @@ async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<number> {
 /** Fails early if the backup doesn't fit. Otherwise the restore could run for hours before it fails. */
 function mustHaveCapacity(
   { bytes }: RestorePlan,
-  { dataDir, room }: { dataDir: string; room: number },
+  { dataDir, availableBytes }: { dataDir: string; availableBytes: number },
 ): void {
-  if (bytes <= room) return;
+  if (bytes <= availableBytes) return;
   throw new FailureError(
     `The restore needs ${bytesText(bytes)}, but only ${
-      bytesText(room)
+      bytesText(availableBytes)
     } is available in ${dataDir}. ` +
       "Use a larger disk, or restore a single topic with --topic <name>.",
   );

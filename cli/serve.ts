@@ -128,7 +128,7 @@ async function serveFrom(
     signals: ProcessSignals;
   },
 ): Promise<number> {
-  const { dataDir, traceFolder, passwordFile } = plan;
+  const { dataDir, traceDirectory, passwordFile } = plan;
   const tls = plan.tls && readTls(plan.tls, logger);
   const passwords = new Passwords(passwordFile === null ? [] : readPasswords(passwordFile));
   const { disableUring } = plan;
@@ -162,7 +162,8 @@ async function serveFrom(
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
     volume: () => volumeOf(dataDir),
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
-    ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),
+    ...(traceDirectory !== null &&
+      { segmentEvents: traceInto(traceDirectory, plan.config.nodeId) }),
   };
   let endMs = tls && tls.certificateExpiryMs;
   const reloaded: ReloadedFile[] = [];

@@ -115,7 +115,7 @@ export interface ServePlan {
   /** Audit log file for changes to users, ACLs, topics and nodes, or `null` to disable auditing. */
   auditLog: string | null;
   /** Directory for a trace that tests check against the specification, or `null` to disable tracing. */
-  traceFolder: string | null;
+  traceDirectory: string | null;
 }
 
 /** Paths of the PEM files that a node needs for TLS. */
@@ -319,7 +319,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     logFile: flags.logFile ?? null,
     logFormat: flags.logFormat,
     auditLog: flags.auditLog || null,
-    traceFolder: environment("WALRUS_TRACE") || null,
+    traceDirectory: environment("WALRUS_TRACE") || null,
   };
 }
 

@@ -8,7 +8,7 @@ function plan(args: string[], environment: Record<string, string> = {}): ServePl
   return planServe(command.opts<ServeFlags>(), (name) => environment[name]);
 }
 
-Deno.test("planServe() has the defaults that the design names", () => {
+Deno.test("planServe() applies the documented defaults", () => {
   const { config, ...rest } = plan(["--node-id", "7"]);
   deepStrictEqual(rest, {
     dataDir: "./data",
@@ -22,7 +22,7 @@ Deno.test("planServe() has the defaults that the design names", () => {
     logFormat: "text",
     auditLog: null,
     bucket: null,
-    traceFolder: null,
+    traceDirectory: null,
   });
   partialDeepStrictEqual(config, {
     nodeId: 7,
@@ -87,7 +87,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     logFormat: "json",
     auditLog: "/u",
     bucket: null,
-    traceFolder: null,
+    traceDirectory: null,
   });
   partialDeepStrictEqual(config, {
     nodeId: 2,
@@ -135,7 +135,7 @@ Deno.test("planServe() lets only the first node in --join create a cluster", () 
   deepStrictEqual(membersOf("d"), [a, [b, c]]);
 });
 
-Deno.test("planServe() tells clients an address that they can use", () => {
+Deno.test("planServe() advertises an address that clients can reach", () => {
   const clientsOf = (args: string) => plan(["--node-id", "1", ...args.split(" ")]).config.clients;
   const [everywhere] = clientsOf("--client-host 0.0.0.0 --raft-advertise-host db1");
   deepStrictEqual(everywhere!.advertised, { host: "db1", port: 8080 });
@@ -187,16 +187,16 @@ Deno.test("planServe() needs no other flag with --dev", () => {
   strictEqual(plan(["--dev", "--node-id", "4"]).config.nodeId, 4);
 });
 
-Deno.test("planServe() reads the level of the log", () => {
+Deno.test("planServe() reads the log level", () => {
   strictEqual(plan(["--node-id", "1"], {}).logThreshold, "info");
   strictEqual(plan(["--node-id", "1"], { WALRUS_LOG: "error" }).logThreshold, "error");
 });
 
-Deno.test("planServe() refuses settings that can't work, and names them", () => {
+Deno.test("planServe() rejects invalid settings, and names them", () => {
   const refused: [string, RegExp, Record<string, string>?][] = [
     ["", /--node-id/],
-    ["--dev --data-dir ./data", /leave --data-dir out/],
-    ["--dev --join h:1", /leave --join out/],
+    ["--dev --data-dir ./data", /omit --data-dir/],
+    ["--dev --join h:1", /omit --join/],
     ["--node-id 1 --log-format xml", /text, json/],
     ["--node-id 0", /1 to 2147483647/],
     ["--node-id 1 --client-port 70000", /0 to 65535/],
@@ -205,34 +205,34 @@ Deno.test("planServe() refuses settings that can't work, and names them", () => 
     ["--node-id 1 --join host", /HOST:PORT, for example db1:6000/],
     ["--node-id 1 --fsync often", /each, none, or an interval/],
     ["--node-id 1 --fsync 0ms", /each, none, or an interval/],
-    // Such a long message could not be sent to other nodes, and would block its topic.
+    // A message of this size could not be replicated, and would block its topic.
     ["--node-id 1 --config socket.request.max.bytes=16777217", /1024 to 16777216/],
     ["--node-id 1 --port 80", /unknown option/],
     ["--node-id 1 --client-port 6000", /both 6000/],
     ["--node-id 1 --client-listener db1:8080", /--client-port and --client-listener are both 8080/],
     ["--node-id 1 --client-listener db1", /HOST:PORT/],
-    ["--node-id 1 --client-listener 0.0.0.0:9094", /can't connect to 0\.0\.0\.0/],
-    ["--node-id 1 --client-advertise-host ::", /can't connect to 0\.0\.0\.0 or ::/],
+    ["--node-id 1 --client-listener 0.0.0.0:9094", /Can't advertise 0\.0\.0\.0/],
+    ["--node-id 1 --client-advertise-host ::", /Can't advertise 0\.0\.0\.0 or ::/],
     ["--node-id 1 --num-partitions -1", /1 to 10000/],
     ["--node-id 1 --zone a/b", /letters, digits/],
     // Another node would connect to itself at this address.
-    ["--node-id 1 --raft-host 0.0.0.0", /reach this one at 0\.0\.0\.0.*--raft-advertise-host/],
+    ["--node-id 1 --raft-host 0.0.0.0", /reach this node at 0\.0\.0\.0.*--raft-advertise-host/],
     ["--node-id 1 --raft-host ::", /--raft-advertise-host/],
-    ["--node-id 1", /WALRUS_MAX_SEGMENT_ENTRIES=0/, { WALRUS_MAX_SEGMENT_ENTRIES: "0" }],
-    ["--node-id 1", /WALRUS_MONITOR_CHECK_MS=soon/, { WALRUS_MONITOR_CHECK_MS: "soon" }],
-    ["--node-id 1", /WALRUS_REPAIR_AFTER_MS=5 /, { WALRUS_REPAIR_AFTER_MS: "5" }],
+    ["--node-id 1", /"0" for WALRUS_MAX_SEGMENT_ENTRIES/, { WALRUS_MAX_SEGMENT_ENTRIES: "0" }],
+    ["--node-id 1", /"soon" for WALRUS_MONITOR_CHECK_MS/, { WALRUS_MONITOR_CHECK_MS: "soon" }],
+    ["--node-id 1", /"5" for WALRUS_REPAIR_AFTER_MS/, { WALRUS_REPAIR_AFTER_MS: "5" }],
     ["--node-id 1 --config num.io.threads=9", /unsupported setting num\.io\.threads=9/],
-    ["--node-id 1", /WALRUS_LOG=loud/, { WALRUS_LOG: "loud" }],
+    ["--node-id 1", /"loud" for WALRUS_LOG/, { WALRUS_LOG: "loud" }],
   ];
   for (const [args, message, environment] of refused) {
     throws(() => plan(args === "" ? [] : args.split(" "), environment), message, args);
   }
 });
 
-Deno.test("planServe() needs the certificate and the key together", () => {
-  throws(() => plan(["--node-id", "1", "--tls-cert", "/c"]), /belong together/);
-  throws(() => plan(["--node-id", "1", "--tls-key", "/k"]), /belong together/);
-  throws(() => plan(["--node-id", "1", "--tls-ca", "/a"]), /needs --tls-cert and --tls-key/);
+Deno.test("planServe() requires both the certificate and the key", () => {
+  throws(() => plan(["--node-id", "1", "--tls-cert", "/c"]), /must be specified together/);
+  throws(() => plan(["--node-id", "1", "--tls-key", "/k"]), /must be specified together/);
+  throws(() => plan(["--node-id", "1", "--tls-ca", "/a"]), /requires --tls-cert and --tls-key/);
   const { tls } = plan(["--node-id", "1", "--tls-cert", "/c", "--tls-key", "/k"]);
   deepStrictEqual(tls, { certificate: "/c", key: "/k", authority: null });
 });
@@ -260,7 +260,7 @@ Deno.test("planServe() reads the bucket and its settings", () => {
     keepMs: 3_600_000,
   });
   throws(() => bucketOf("/mnt/a"), /or file:\/\/\/mnt\/a\./);
-  throws(() => bucketOf("s3://backups/../a"), /like s3:\/\/backups\/prod/);
+  throws(() => bucketOf("s3://backups/../a"), /such as s3:\/\/backups\/prod/);
   throws(
     () => bucketOf("s3://backups", { WALRUS_BACKUP_RETENTION_MS: "7d" }),
     /expected an integer/,

@@ -1,13 +1,13 @@
 /**
- * The program answers at once only if it loads little. No time is measured here, since machines differ: these tests look at
- * which modules are loaded before a command runs.
+ * Startup is fast only if the program loads few modules. Timings vary between hosts, so these tests check which
+ * modules are loaded before a command runs.
  */
 
 import { deepStrictEqual, doesNotMatch, ok } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 
 const ROOT = new URL("..", import.meta.url);
-/** Others cost more than all of Walrus' own modules that are loaded here. */
+/** Allowed packages. Any other would take longer to load than all the Walrus modules that are loaded here. */
 const PACKAGES = /^(npm:commander@.*|node:(path|url|util))$/;
 interface Graph {
   roots: string[];
@@ -18,7 +18,7 @@ interface Graph {
   }[];
 }
 
-/** Returns the modules that are loaded with this one, by their paths. Those of `import()` come later. */
+/** Returns the paths of a module's transitive static imports. Dynamic imports are excluded. */
 async function loadedWith(path: string): Promise<string[]> {
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["info", "--json", path],

@@ -35,7 +35,7 @@ export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Pro
     const report = await verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c });
     if (report === null) throw new FailureError(`${args.dataDir} contains no Walrus data.`);
     out.out(args.json ? `${JSON.stringify(report, null, 2)}\n` : describe(report));
-    return isGood(report) ? EXIT.ok : EXIT.failure;
+    return isIntact(report) ? EXIT.ok : EXIT.failure;
   } finally {
     await disk.close();
   }
@@ -53,7 +53,7 @@ export async function mustBeStore(dataDir: string): Promise<void> {
   );
 }
 
-function isGood({ bad, badIndex, missing }: VerifyReport): boolean {
+function isIntact({ bad, badIndex, missing }: VerifyReport): boolean {
   return bad.length === 0 && badIndex === null && missing.length === 0;
 }
 
@@ -89,7 +89,7 @@ function describe(report: VerifyReport): string {
   if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {
     lines.push(
       "Both copies of the index of sealed logs are corrupt, so the list above is incomplete. At startup the node " +
-        'drops the affected logs, or refuses to start. See "Damaged data" in OPERATIONS.md.',
+        "drops the affected logs, or refuses to start. See docs/operating/runbooks/corrupt-data.md.",
     );
   }
   if (report.badIndex !== null) {
@@ -102,6 +102,6 @@ function describe(report: VerifyReport): string {
   const total = `${report.logs.length} logs, ${report.bytesRead} bytes read in ` +
     `${report.durationMs.toFixed(0)} ms, ${files} of ${report.fileBytes} bytes, ` +
     `closed ${report.clean ? "cleanly" : "uncleanly"}`;
-  lines.push(isGood(report) ? `No problems found: ${total}.` : `${total}.`);
+  lines.push(isIntact(report) ? `No problems found: ${total}.` : `${total}.`);
   return `${lines.join("\n")}\n`;
 }

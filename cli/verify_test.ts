@@ -19,13 +19,13 @@ async function verify(dataDir: string, json: boolean): Promise<{ code: number; t
   return { code, text };
 }
 
-Deno.test("runVerify() reports a good store, and doesn't change it", async () => {
+Deno.test("runVerify() reports an intact log store, and doesn't change it", async () => {
   const dataDir = await newStore();
   const before = await Deno.readFile(`${dataDir}/checkpoint-a`);
   const { code, text } = await verify(dataDir, false);
   assert.equal(code, 0, text);
-  assert.match(text, /t\/orders .* 50 +good/);
-  assert.match(text, /All good: 2 logs, .* 1 data file of /);
+  assert.match(text, /t\/orders .* 50 +ok/);
+  assert.match(text, /No problems found: 2 logs, .* 1 data file of /);
   assert.deepEqual(await Deno.readFile(`${dataDir}/checkpoint-a`), before);
   const report = JSON.parse((await verify(dataDir, true)).text);
   assert.deepEqual(report.bad, []);
@@ -41,11 +41,11 @@ Deno.test("walrus verify writes nothing, and reads files without write permissio
     args: ["run", "-q", ...may, main, "verify", "--data-dir", dataDir],
   }).output();
   assert.equal(code, 0, new TextDecoder().decode(stderr));
-  assert.match(new TextDecoder().decode(stdout), /All good/);
+  assert.match(new TextDecoder().decode(stdout), /No problems found/);
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runVerify() reports where the damage is", async () => {
+Deno.test("runVerify() reports the location of corruption", async () => {
   const dataDir = await newStore();
   const path = `${dataDir}/data-00000001`;
   const bytes = await Deno.readFile(path);
@@ -55,7 +55,7 @@ Deno.test("runVerify() reports where the damage is", async () => {
   await Deno.writeFile(path, bytes);
   const { code, text } = await verify(dataDir, false);
   assert.equal(code, 1);
-  assert.match(text, /t\/orders .*DAMAGED/);
+  assert.match(text, /t\/orders .*CORRUPT/);
   assert.match(
     text,
     /BAD {2}t\/orders: positions 0 to 49 can't be read, data-00000001 at byte \d+/,
@@ -65,11 +65,11 @@ Deno.test("runVerify() reports where the damage is", async () => {
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runVerify() reports a corrupt journal, the logs that are known, and what to do", async () => {
+Deno.test("runVerify() reports a corrupt journal, the known logs, and the recommended action", async () => {
   const dataDir = await Deno.makeTempDir();
   const walrus = await Walrus.open({ dataDir });
   for (const text of ["first", "second", "third"]) await walrus.appendForTopic("orders", text);
-  // As after a kill, so that the next start would read the journal.
+  // Simulate a crash, so that the next start would replay the journal.
   const killed = await Deno.makeTempDir();
   for await (const { name } of Deno.readDir(dataDir)) {
     await Deno.copyFile(`${dataDir}/${name}`, `${killed}/${name}`);
@@ -81,14 +81,14 @@ Deno.test("runVerify() reports a corrupt journal, the logs that are known, and w
   await Deno.writeFile(path, bytes);
   const { code, text } = await verify(killed, false);
   assert.equal(code, 1);
-  assert.match(text, /t\/orders +0–1 +1 +good, end uncertain/);
+  assert.match(text, /t\/orders +0–1 +1 +ok, end uncertain/);
   assert.match(
     text,
     /BAD {2}catalog: positions \d+ to \d+ can't be read, data-00000001 at byte \d+/,
   );
   assert.match(
     text,
-    /The journal is damaged: .* keep it: .*remove-node.* --join: .*backup/,
+    /The journal is corrupt: .* keep it: .*remove-node.* --join to .*backup/,
   );
   const report = JSON.parse((await verify(killed, true)).text);
   assert.deepEqual(report.bad.map(({ log }: { log: string }) => log), ["catalog"]);
@@ -99,7 +99,7 @@ Deno.test("runVerify() reports a corrupt journal, the logs that are known, and w
   for (const directory of [dataDir, killed]) await Deno.remove(directory, { recursive: true });
 });
 
-Deno.test("runVerify() reports a damaged or missing index, which the next start repairs", async () => {
+Deno.test("runVerify() reports a corrupt or missing index, which the next start repairs", async () => {
   for (const name of ["checkpoint-a", "checkpoint-b"]) {
     const dataDir = await newStore();
     const bytes = await Deno.readFile(`${dataDir}/${name}`);
@@ -111,12 +111,15 @@ Deno.test("runVerify() reports a damaged or missing index, which the next start 
       assert.equal(code, 1);
       assert.match(
         text,
-        new RegExp(`^BAD {2}${name} is damaged or missing\\. Nothing is lost: `, "m"),
+        new RegExp(`^BAD {2}${name} is corrupt or missing\\. No data is lost: `, "m"),
       );
-      assert.doesNotMatch(text, /All good/);
+      assert.doesNotMatch(text, /No problems found/);
       assert.equal(JSON.parse((await verify(dataDir, true)).text).badIndex, name);
       await (await Walrus.open({ dataDir })).close();
-      assert.match((await verify(dataDir, false)).text, /t\/orders .* 50 +good\n.*\nAll good/s);
+      assert.match(
+        (await verify(dataDir, false)).text,
+        /t\/orders .* 50 +ok\n.*\nNo problems found/s,
+      );
     }
     await Deno.remove(dataDir, { recursive: true });
   }
@@ -131,7 +134,7 @@ Deno.test("runVerify() reads a backup without the empty lock file", async () => 
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runVerify() refuses a path without a store, and doesn't create one", async () => {
+Deno.test("runVerify() rejects a path without a log store, and doesn't create one", async () => {
   const directory = await Deno.makeTempDir();
   await assert.rejects(verify(`${directory}/nothing`, false), { name: "FailureError" });
   await assert.rejects(Deno.stat(`${directory}/nothing`));

@@ -5,7 +5,7 @@ import { WalrusClient } from "./client.ts";
 import type { ClientOptions } from "./client_options.ts";
 import { ConnectError, InvalidRequestError } from "./errors.ts";
 import { Bench } from "../tests/helpers/client/client_bench.ts";
-import { PATIENT } from "../tests/helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../tests/helpers/client/mod.ts";
 
 Deno.test("WalrusClient sends the password first on each connection", async () => {
   const bench = await Bench.make();
@@ -30,11 +30,11 @@ Deno.test("WalrusClient sends PING after the password only if it has other addre
   deepStrictEqual(await pings({ password: "x" }, 2), 1);
 });
 
-Deno.test("WalrusClient.connect() fails with the reason if nobody there speaks its protocol", async () => {
+Deno.test("WalrusClient.connect() fails with the reason if the server uses another protocol", async () => {
   const reasons = [
     ["tls", /a:9091: The node uses TLS: connect with/],
-    ["garbage", /a:9091: It answers in another protocol: is this a Walrus client port\?/],
-    ["hung", /a:9091: timed out after 2000 ms/],
+    ["garbage", /a:9091: The server uses a different protocol: is this a Walrus client port\?/],
+    ["hung", /a:9091: no response within 2000 ms/],
   ] as const;
   for (const [behaviour, reason] of reasons) {
     for (const options of [{}, { password: "x" }]) {
@@ -51,11 +51,11 @@ Deno.test("WalrusClient.connect() fails with the reason if nobody there speaks i
   }
 });
 
-Deno.test("WalrusClient.connect() needn't wait for a web server, which refuses its first request at once", async () => {
+Deno.test("WalrusClient.connect() fails fast on a web server, which rejects its first request", async () => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;
-  const connecting = WalrusClient.connect(`127.0.0.1:${port}`, PATIENT);
+  const connecting = WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT);
   await rejects(connecting, /is this a Walrus client port\?/);
   await new Promise((resolve) => server.close(resolve));
 });
@@ -63,7 +63,7 @@ Deno.test("WalrusClient.connect() needn't wait for a web server, which refuses i
 Deno.test("WalrusClient.connect() fails with the reason if no node accepts its password", async () => {
   const reasons = [
     ["refuse", /a:9091: no room for another connection\./],
-    ["close", /a:9091: The connection was closed without an answer/],
+    ["close", /a:9091: The connection was closed without a response/],
   ] as const;
   for (const [behaviour, reason] of reasons) {
     const bench = await Bench.make();
@@ -75,12 +75,12 @@ Deno.test("WalrusClient.connect() fails with the reason if no node accepts its p
   }
 });
 
-Deno.test("WalrusClient.connect() refuses options that contradict each other", async () => {
+Deno.test("WalrusClient.connect() rejects conflicting options", async () => {
   const bench = await Bench.make();
   await rejects(bench.connect({ tls: {} }), InvalidRequestError);
 });
 
-Deno.test("WalrusClient skips a node that accepts connections but doesn't answer", async () => {
+Deno.test("WalrusClient skips a node that accepts connections but doesn't respond", async () => {
   const bench = await Bench.make();
   for (const node of bench.nodes) node.topics.set("t", { messages: [], cursor: 0 });
   bench.a.behaviour = "hung";
@@ -90,6 +90,6 @@ Deno.test("WalrusClient skips a node that accepts connections but doesn't answer
   bench.b.behaviour = "hung";
   await rejects(
     bench.connect(),
-    /a:9091: timed out after 2000 ms.*b:9091: timed out after 2000 ms/,
+    /a:9091: no response within 2000 ms.*b:9091: no response within 2000 ms/,
   );
 });

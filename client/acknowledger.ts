@@ -31,7 +31,7 @@ export interface AcknowledgerParts {
   /** Called when jobs reach their final state. `error` is `null` if their results were confirmed. */
   readonly onSettled: (kind: keyof WorkerReport, count: number, error: JobError | null) => void;
   /** Called when a request fails with a non-retriable error. */
-  readonly onRefused: (error: unknown) => void;
+  readonly onRejected: (error: unknown) => void;
 }
 
 interface Entry {
@@ -104,7 +104,7 @@ export class Acknowledger {
 
   /** Sends one request, and returns the entries to retry. */
   async #sendOnce(result: JobResult, entries: readonly Entry[]): Promise<readonly Entry[]> {
-    const { onRefused, requests } = this.#parts;
+    const { onRejected, requests } = this.#parts;
     let open = entries, cause: unknown;
     try {
       const results = await requests.update(entries.map(({ taken }) => taken), result);
@@ -117,7 +117,7 @@ export class Acknowledger {
     } catch (error) {
       cause = error;
       if (!isRetriable(error)) {
-        onRefused(error);
+        onRejected(error);
         this.#fail(open, { result, outcome: "unconfirmed", cause });
         return [];
       }

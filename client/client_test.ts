@@ -15,9 +15,9 @@ import {
   UnknownTopicError,
 } from "./errors.ts";
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
-import { FakeNode, PATIENT } from "../tests/helpers/client/mod.ts";
+import { FakeNode, LONG_TIMEOUT } from "../tests/helpers/client/mod.ts";
 
-Deno.test("WalrusClient registers topics, appends and takes messages, and reads reports", async () => {
+Deno.test("WalrusClient registers topics, produces and consumes messages, and reads reports", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   strictEqual(client.address, "a:9091");
@@ -34,7 +34,7 @@ Deno.test("WalrusClient registers topics, appends and takes messages, and reads 
   await bench.run(client.close());
 });
 
-Deno.test("WalrusClient keeps the order of calls and sends them together", async () => {
+Deno.test("WalrusClient preserves the order of calls and pipelines them", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   const texts = Array.from({ length: 5000 }, (_, i) => `message ${i}`);
@@ -56,7 +56,7 @@ Deno.test("WalrusClient keeps at most maxInFlight requests in flight", async () 
   strictEqual(bench.a.texts("t").length, 50);
 });
 
-Deno.test("WalrusClient refuses more than maxWaiting waiting requests", async () => {
+Deno.test("WalrusClient rejects requests beyond maxWaiting", async () => {
   const bench = await Bench.make();
   const client = await bench.connect({ maxWaiting: 2 });
   const calls = [client.register("t"), client.put("t", "1"), client.put("t", "2")];
@@ -76,7 +76,7 @@ Deno.test("WalrusClient rejects with the node's error message", async () => {
   await bench.run(client.register("t")); // The connection still works after an ERR.
 });
 
-Deno.test("WalrusClient distinguishes an unknown outcome from a refused request", async () => {
+Deno.test("WalrusClient distinguishes an unknown outcome from a rejected request", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   await bench.run(client.register("t"));
@@ -87,7 +87,7 @@ Deno.test("WalrusClient distinguishes an unknown outcome from a refused request"
   await bench.run(client.put("t", "y"));
 });
 
-Deno.test("WalrusClient refuses invalid requests without sending them", async () => {
+Deno.test("WalrusClient rejects invalid requests without sending them", async () => {
   const bench = await Bench.make();
   const client = await bench.connect({ maxFrameBytes: 100 });
   await rejects(client.register("a/b"), InvalidRequestError);
@@ -102,7 +102,7 @@ Deno.test("WalrusClient refuses invalid requests without sending them", async ()
   await bench.run(client.put("t", new Uint8Array(94)));
 });
 
-Deno.test("WalrusClient.put() rejects with an unknown outcome if its answer is lost, and is not repeated", async () => {
+Deno.test("WalrusClient.put() rejects with an unknown outcome if its response is lost, and is not retried", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   await bench.run(client.register("t"));
@@ -114,16 +114,16 @@ Deno.test("WalrusClient.put() rejects with an unknown outcome if its answer is l
   deepStrictEqual([...bench.a.texts("t"), ...bench.b.texts("t")], ["once"]);
 });
 
-Deno.test("WalrusClient.get() rejects with an unknown outcome if its answer is lost, and is not repeated", async () => {
+Deno.test("WalrusClient.get() rejects with an unknown outcome if its response is lost, and is not retried", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   await bench.run(client.register("t"));
   bench.a.behaviour = "close";
-  await rejects(bench.run(client.get("t")), /may have passed a message/);
+  await rejects(bench.run(client.get("t")), /may have skipped a message/);
   strictEqual(bench.b.requests.length, 0);
 });
 
-Deno.test("WalrusClient repeats harmless requests on the next node", async () => {
+Deno.test("WalrusClient retries idempotent requests on the next node", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   bench.a.behaviour = "close";
@@ -132,7 +132,7 @@ Deno.test("WalrusClient repeats harmless requests on the next node", async () =>
   deepStrictEqual(bench.b.requests, ["REGISTER t", "METRICS"]);
 });
 
-Deno.test("WalrusClient sends only the waiting requests to the next node", async () => {
+Deno.test("WalrusClient sends only the queued requests to the next node", async () => {
   const bench = await Bench.make();
   const client = await bench.connect({ maxInFlight: 1 });
   await bench.run(client.register("t"));
@@ -146,7 +146,7 @@ Deno.test("WalrusClient sends only the waiting requests to the next node", async
   deepStrictEqual(bench.b.texts("t"), ["waits"]);
 });
 
-Deno.test("WalrusClient fails a request at its deadline, and leaves the silent node", async () => {
+Deno.test("WalrusClient fails a request at its deadline, and disconnects from the unresponsive node", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   await bench.run(client.register("t"));
@@ -158,21 +158,21 @@ Deno.test("WalrusClient fails a request at its deadline, and leaves the silent n
   strictEqual(client.address, "b:9091");
 });
 
-Deno.test("WalrusClient leaves a node that stops answering at the first deadline", async () => {
+Deno.test("WalrusClient disconnects from an unresponsive node at the first deadline", async () => {
   const bench = await Bench.make();
   for (const node of bench.nodes) node.topics.set("t", { messages: [], cursor: 0 });
   const client = await bench.connect();
   const first = client.put("t", "1");
   while (bench.a.texts("t").length === 0) await bench.clock.step();
   bench.a.behaviour = "hung";
-  const second = rejects(client.put("t", "2"), OutcomeUnknownError); // This is sent before the first answer.
+  const second = rejects(client.put("t", "2"), OutcomeUnknownError); // This is sent before the first response.
   await bench.run(first);
   await bench.run(second);
   await bench.run(client.put("t", "3"));
   deepStrictEqual(bench.b.texts("t"), ["3"]);
 });
 
-Deno.test("WalrusClient repeats requests that had no effect because the node closed the connection", async () => {
+Deno.test("WalrusClient retries requests that had no effect because the node closed the connection", async () => {
   const bench = await Bench.make();
   for (const node of bench.nodes) node.topics.set("t", { messages: [], cursor: 0 });
   const client = await bench.connect();
@@ -195,7 +195,7 @@ Deno.test("WalrusClient reports why a request could not be sent", async () => {
   });
 });
 
-Deno.test("WalrusClient waits for a node that returns in time", async () => {
+Deno.test("WalrusClient waits for a node that restarts before the deadline", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   for (const node of bench.nodes) node.stop();
@@ -213,14 +213,14 @@ Deno.test("WalrusClient doesn't reconnect in a tight loop if the node closes eac
   for (const node of bench.nodes) node.behaviour = "close";
   await rejects(bench.run(client.metrics()), (error: Error) => {
     ok(error instanceof RequestTimeoutError);
-    match(error.message, /There is no connection: The node closed the connection/);
+    match(error.message, /Not connected: The node closed the connection/);
     return true;
   });
   const asked = bench.a.requests.length + bench.b.requests.length;
   ok(asked > 2 && asked <= TIMEOUT_MS / 20 + 1, `asked ${asked} times`);
 });
 
-Deno.test("WalrusClient fails a request with an invalid answer, and closes the connection", async () => {
+Deno.test("WalrusClient fails a request on an invalid response, and closes the connection", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   bench.a.behaviour = "garbage";
@@ -230,7 +230,7 @@ Deno.test("WalrusClient fails a request with an invalid answer, and closes the c
   strictEqual(client.address, "b:9091");
 });
 
-Deno.test("WalrusClient.close() waits for outstanding requests, and refuses new ones", async () => {
+Deno.test("WalrusClient.close() waits for outstanding requests, and rejects new ones", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   const register = client.register("t");
@@ -257,7 +257,7 @@ Deno.test("WalrusClient.connect() reports the error of each address", async () =
 
 Deno.test("WalrusClient works over TCP, with messages of all sizes", async () => {
   const node = await FakeNode.start(new RealNetwork(), { host: "127.0.0.1", port: 0 });
-  const client = await WalrusClient.connect(`127.0.0.1:${node.address.port}`, PATIENT);
+  const client = await WalrusClient.connect(`127.0.0.1:${node.address.port}`, LONG_TIMEOUT);
   await client.register("t");
   const sizes = [0, 1, 700, 70_000, 3_000_000, 5];
   const messages = sizes.map((size, i) => new Uint8Array(size).fill(i + 1));
@@ -267,19 +267,19 @@ Deno.test("WalrusClient works over TCP, with messages of all sizes", async () =>
   node.stop();
 });
 
-Deno.test("WalrusClient over TCP notices a closed port, and a node that stops", async () => {
+Deno.test("WalrusClient over TCP detects a closed port, and a node that stops", async () => {
   const node = await FakeNode.start(new RealNetwork(), { host: "127.0.0.1", port: 0 });
   const address = `127.0.0.1:${node.address.port}`;
-  const client = await WalrusClient.connect(address, PATIENT);
+  const client = await WalrusClient.connect(address, LONG_TIMEOUT);
   await client.register("t");
   node.behaviour = "close";
   await rejects(client.put("t", "x"), OutcomeUnknownError);
   node.stop();
   await client.close();
-  await rejects(WalrusClient.connect(address, PATIENT), /refused/);
+  await rejects(WalrusClient.connect(address, LONG_TIMEOUT), /refused/);
 });
 
-Deno.test("WalrusClient.close() ends the search for a node", async () => {
+Deno.test("WalrusClient.close() cancels connection attempts", async () => {
   const bench = await Bench.make();
   const wires = bench.network.host("client");
   let isDown = false;
@@ -317,7 +317,7 @@ Deno.test("WalrusClient sends a request to another node if the first one is unav
   strictEqual(bench.a.requests.length, 4, "each was asked once");
 });
 
-Deno.test("WalrusClient doesn't repeat a refused request after a later one has taken effect", async () => {
+Deno.test("WalrusClient doesn't retry a rejected request after a later one has taken effect", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   for (const node of bench.nodes) node.topics.set("t", { messages: [], cursor: 0 });
@@ -329,7 +329,7 @@ Deno.test("WalrusClient doesn't repeat a refused request after a later one has t
   deepStrictEqual([bench.a.texts("t"), bench.b.texts("t")], [["second"], []]);
 });
 
-Deno.test("WalrusClient accepts time limits that are longer than the runtime's timers", async () => {
+Deno.test("WalrusClient accepts timeouts that exceed the runtime's maximum timer delay", async () => {
   const bench = await Bench.make();
   const delays: number[] = [];
   const clock = {

@@ -14,7 +14,7 @@ export class ClientError extends Error {
 
 /**
  * The node rejected the request, and it had no effect. `message` comes from the node. (Exception: after `disk full`
- * from a topic's only replica, the write can survive if the node is killed before space is freed; `spec/PROTOCOL.md`.)
+ * from a topic's only replica, the write can survive if the node is killed before space is freed; `docs/reference/text-protocol.md`.)
  */
 export class ServerError extends ClientError {
   override readonly name: string = "ServerError";

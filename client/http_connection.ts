@@ -143,9 +143,9 @@ export class HttpConnection {
     const [, length] = /^content-length:[ \t]*(\d+)/im.exec(head) ?? [];
     if (length !== undefined) return [await this.#readBytes(Number(length), BODY_BYTES_MAX)];
     const parts: Uint8Array[] = [];
-    for (let room = BODY_BYTES_MAX; this.#unread.length > 0 || await this.#receive();) {
-      parts.push(await this.#readBytes(this.#unread.length, room));
-      room -= parts.at(-1)!.length;
+    for (let capacity = BODY_BYTES_MAX; this.#unread.length > 0 || await this.#receive();) {
+      parts.push(await this.#readBytes(this.#unread.length, capacity));
+      capacity -= parts.at(-1)!.length;
     }
     this.close();
     return parts;
@@ -153,10 +153,10 @@ export class HttpConnection {
 
   async #readChunks(): Promise<Uint8Array[]> {
     const chunks: Uint8Array[] = [];
-    for (let room = BODY_BYTES_MAX;; room -= chunks.at(-1)!.length) {
+    for (let capacity = BODY_BYTES_MAX;; capacity -= chunks.at(-1)!.length) {
       const length = parseInt(await this.#readUntil(/\n$/), 16);
       if (length === 0) break;
-      chunks.push(await this.#readBytes(length, room));
+      chunks.push(await this.#readBytes(length, capacity));
       await this.#readUntil(/\n$/);
     }
     await this.#readUntil(/(^|\n)\r?\n$/); // trailers

@@ -6,7 +6,7 @@ import { HttpConnection } from "./http_connection.ts";
 const OK = "HTTP/1.1 200 OK\r\n";
 const TIMEOUT_MS = 1000;
 
-/** A connection whose other end is the test. `timerDelayMs`: its timers are late, as in a blocked process. */
+/** A connection whose peer the test controls. `timerDelayMs` delays its timers, as in a blocked process. */
 async function connected(timerDelayMs = 0) {
   const clock = new SimClock(), network = new SimNetwork(clock, new SeededRandom("http"));
   const address = { host: "node", port: 1 }, listener = await network.host("node").listen(address);
@@ -21,7 +21,7 @@ async function connected(timerDelayMs = 0) {
     after: (delayMs, task) => clock.after(delayMs + timerDelayMs, task),
   };
   const connection = new HttpConnection(near, lateClock);
-  /** The node sends the response byte by byte, each after a pause. */
+  /** Sends the response one byte at a time, with a delay before each byte. */
   const exchange = async (response: string, { firstMs = 10, pauseMs = 1 } = {}) => {
     const respond = async () => {
       await sleep(clock, firstMs);
@@ -38,7 +38,7 @@ async function connected(timerDelayMs = 0) {
   return { clock, connection, exchange, far: far! };
 }
 
-Deno.test("HttpConnection reads one response after the other, in each form", async () => {
+Deno.test("HttpConnection reads consecutive responses, with each kind of framing", async () => {
   const { connection, exchange } = await connected();
   const responses = [
     `${OK}Content-Length: 4\r\n\r\ngrö`,
@@ -68,14 +68,14 @@ Deno.test("HttpConnection closes after a response that is incomplete or malforme
   }
 });
 
-Deno.test("HttpConnection notices that the node closes an idle connection", async () => {
+Deno.test("HttpConnection detects that the node closed an idle connection", async () => {
   const { clock, connection, exchange, far } = await connected();
   await exchange(`${OK}Content-Length: 0\r\n\r\n`);
   far.close();
   await clock.runUntil(() => !connection.isOpen, { maxMs: 1000 });
 });
 
-Deno.test("HttpConnection waits while bytes arrive, and after the process was blocked", async () => {
+Deno.test("HttpConnection doesn't time out while bytes arrive, or after the process was blocked", async () => {
   const response = `${OK}Content-Length: 1\r\n\r\n1`, expected = { status: 200, text: "1" };
   const slow = await connected();
   assert.deepEqual(await slow.exchange(response, { pauseMs: TIMEOUT_MS / 2 }), expected);

@@ -1,5 +1,5 @@
 /**
- * Sends all HTTP requests of a client (spec/HTTP.md), for producers, consumers, workers and `client.http()`. It pools
+ * Sends all HTTP requests of a client (docs/reference/http-api.md), for producers, consumers, workers and `client.http()`. It pools
  * connections and fails over between nodes. A non-idempotent request is executed at most once.
  *
  * @module
@@ -104,7 +104,7 @@ export class HttpTransport {
    */
   send<T>(request: HttpRequest, options: SendOptions<T> = {}): Promise<T> {
     const response = options.isBulk
-      ? this.#sendInTurn(request, options)
+      ? this.#sendWithFailover(request, options)
       : this.#send(request, options);
     if (isRead(request)) return response;
     this.#changes.add(response);
@@ -119,7 +119,7 @@ export class HttpTransport {
     await Promise.allSettled(this.#changes);
   }
 
-  #sendInTurn<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+  #sendWithFailover<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { clock, timeoutMs } = this.#options, startMs = clock.nowMs();
     return this.#bulk.take(() => {
       // Count the time in the queue. Otherwise, if no node responds, each queued request would wait a full timeout.
@@ -138,10 +138,10 @@ export class HttpTransport {
     const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
     const candidates = this.#nodes.candidates();
     const failures: string[] = [];
-    let refusal: UnavailableError | null = null;
+    let rejection: UnavailableError | null = null;
     for (const node of candidates) {
       // If no other node responded, the last one gets the full timeout, because the network may just be slow.
-      const mustProbe: boolean = node !== candidates.at(-1) || refusal !== null;
+      const mustProbe: boolean = node !== candidates.at(-1) || rejection !== null;
       const outcome: Outcome = await this.#sendTo(node, bytes, {
         ...limits,
         mustProbe,
@@ -163,10 +163,10 @@ export class HttpTransport {
         );
       }
       signal?.throwIfAborted();
-      if (outcome.kind === "unavailable") refusal = new UnavailableError(outcome.reason);
+      if (outcome.kind === "unavailable") rejection = new UnavailableError(outcome.reason);
       failures.push(outcome.reason);
     }
-    throw refusal ?? new RequestTimeoutError(`${request}: ${failures.join(" ")}`);
+    throw rejection ?? new RequestTimeoutError(`${request}: ${failures.join(" ")}`);
   }
 
   async #sendTo(

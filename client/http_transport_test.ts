@@ -12,7 +12,7 @@ import {
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 import { startFakeNode } from "../tests/helpers/client/mod.ts";
 
-/** Both nodes answer everything with the same response. */
+/** Both nodes return the same response to every request. */
 async function benchWith(response: string): Promise<{ bench: Bench; client: WalrusClient }> {
   const bench = await Bench.make();
   for (const node of bench.nodes) node.httpResponse = () => response;
@@ -25,7 +25,7 @@ function problem(status: number, detail: string): string {
   }`;
 }
 
-Deno.test("WalrusClient.http() sends its login and a body, as other servers understand them", async () => {
+Deno.test("WalrusClient.http() sends credentials and a body that a standard HTTP server can parse", async () => {
   const heard: string[] = [];
   await using server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
@@ -40,7 +40,7 @@ Deno.test("WalrusClient.http() sends its login and a body, as other servers unde
     },
   );
   await using node = await startFakeNode();
-  // The fake node answers the login, and the other server HTTP.
+  // The fake node handles authentication, and the other server handles HTTP.
   const addresses = [node.address, `127.0.0.1:${server.addr.port}`].join();
   node.node.httpResponse = () => problem(503, "unavailable: this node is starting");
   const login = { user: "ann", password: "a:b" };
@@ -66,7 +66,7 @@ Deno.test("WalrusClient.http() rejects with the node's errors", async () => {
   }
 });
 
-Deno.test("WalrusClient.http() repeats only what reads, if an answer is lost", async () => {
+Deno.test("WalrusClient.http() retries only reads if a response is lost", async () => {
   for (const response of ["", "HTTP/1.1 200 OK\r\n\r\n[1, 2"]) {
     const { bench, client } = await benchWith(response);
     await rejects(bench.run(client.http("DELETE /v1/topics/t")), OutcomeUnknownError);
@@ -78,7 +78,7 @@ Deno.test("WalrusClient.http() repeats only what reads, if an answer is lost", a
   }
 });
 
-Deno.test("WalrusClient.http() gives up a node that doesn't answer", async () => {
+Deno.test("WalrusClient.http() disconnects from an unresponsive node", async () => {
   const { bench, client } = await benchWith("HTTP/1.1 204 No Content\r\n\r\n");
   bench.a.behaviour = "hung";
   const startMs = bench.clock.nowMs();
@@ -86,7 +86,7 @@ Deno.test("WalrusClient.http() gives up a node that doesn't answer", async () =>
   match(`${Math.round((bench.clock.nowMs() - startMs) / TIMEOUT_MS)}`, /^1$/);
 });
 
-Deno.test("WalrusClient.http() sends no change to a frozen node, and tells the other connections", async () => {
+Deno.test("WalrusClient.http() sends no write to a frozen node, and notifies the other connections", async () => {
   const { bench, client } = await benchWith("HTTP/1.1 204 No Content\r\n\r\n");
   bench.a.behaviour = "hung";
   await bench.run(client.http("DELETE /v1/topics/t"));
@@ -98,7 +98,7 @@ Deno.test("WalrusClient.http() sends no change to a frozen node, and tells the o
   deepStrictEqual(bench.b.requests, ["DELETE /v1/topics/t", "DELETE /v1/topics/u", "REGISTER t"]);
 });
 
-Deno.test("WalrusClient.http() refuses a line break in a path or header", async () => {
+Deno.test("WalrusClient.http() rejects a line break in a path or header", async () => {
   const { client } = await benchWith("");
   await rejects(client.http("GET /a HTTP/1.1\r\n\r\nGET /b"), InvalidRequestError);
   await rejects(client.http("GET /a", undefined, { headers: { a: "\n" } }), InvalidRequestError);

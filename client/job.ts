@@ -63,7 +63,7 @@ export interface Delivery {
 }
 
 const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
-const RETURNED: JobResult = { kind: "returned", action: "release", fields: { begun: false } };
+const RETURNED: JobResult = { kind: "returned", action: "release", fields: { started: false } };
 /** Nodes truncate a reason to this length. */
 const REASON_CHARS_MAX = 200;
 
@@ -168,6 +168,6 @@ class HandlerJob implements Job {
 
 /** Describes jobs for an error message: `job mails/0@17`, or `3 jobs, first mails/0@17`. */
 export function describeJobs(jobs: readonly Job[]): string {
-  const { offset, partition, topic } = jobs[0]!, place = `${topic}/${partition}@${offset}`;
-  return jobs.length === 1 ? `job ${place}` : `${jobs.length} jobs, first ${place}`;
+  const { offset, partition, topic } = jobs[0]!, location = `${topic}/${partition}@${offset}`;
+  return jobs.length === 1 ? `job ${location}` : `${jobs.length} jobs, first ${location}`;
 }

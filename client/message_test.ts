@@ -2,7 +2,7 @@ import { deepStrictEqual, rejects } from "node:assert/strict";
 import { InvalidRequestError } from "./errors.ts";
 import { Bench } from "../tests/helpers/client/client_bench.ts";
 
-/** Wrong values, as a program without type checks may pass them. */
+/** Invalid values that untyped callers may pass. */
 const PROBLEMS: unknown[] = [
   { order: 1 },
   new ArrayBuffer(4),
@@ -13,7 +13,7 @@ const PROBLEMS: unknown[] = [
   undefined,
 ];
 
-Deno.test("WalrusClient refuses a value that is no message, and works afterwards", async () => {
+Deno.test("WalrusClient rejects a value that is not a message, and remains usable", async () => {
   const bench = await Bench.make();
   const client = await bench.connect();
   await bench.run(client.register("t"));

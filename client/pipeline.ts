@@ -28,13 +28,13 @@ export interface PendingRequest {
   /** Whether the caller has received a result or an error. A later response is ignored. */
   settled: boolean;
   /** Message of the last `unavailable` response, or `null` if there was none. */
-  refusal: string | null;
+  rejection: string | null;
   /** Number of nodes that responded `unavailable`. */
   refusals: number;
   /** Encodes the request. Called for each attempt. */
   write(writer: RequestWriter): void;
   /** Handles the response. Throws {@link ProtocolError} if it is not a valid response to this command. */
-  answer(response: Response): void;
+  onResponse(response: Response): void;
   fail(error: Error): void;
 }
 
@@ -52,19 +52,19 @@ export interface PipelineEvents {
    * Called when the connection closes. The second argument lists, in order, the requests that were at least partly sent
    * but got no response. If the third is true, the node announced the close, so those requests had no effect.
    */
-  onEnd(reason: Error, unanswered: PendingRequest[], isRestUndone: boolean): void;
+  onEnd(reason: Error, unanswered: PendingRequest[], isRemainderUnprocessed: boolean): void;
 }
 
 /** Sends requests in order, and matches each response to its request. `Dispatcher` owns it. */
 export class Pipeline {
   /** Requests that have been sent or buffered. Responses arrive in the same order. */
   #inFlight: PendingRequest[] = [];
-  #answered = 0;
+  #responseCount = 0;
   #filling = new RequestWriter();
   #leaving = new RequestWriter();
   #isWriting = false;
   #isEnded = false;
-  #isRestUndone = false;
+  #isRemainderUnprocessed = false;
   /** Whether the node has responded to any request on this connection. */
   hasResponse = false;
 
@@ -80,7 +80,7 @@ export class Pipeline {
   }
 
   get inFlight(): number {
-    return this.#inFlight.length - this.#answered;
+    return this.#inFlight.length - this.#responseCount;
   }
 
   /** Whether a response has been partly received. */
@@ -95,7 +95,7 @@ export class Pipeline {
 
   /** Returns the requests that are awaiting a response, in order. */
   unanswered(): PendingRequest[] {
-    return this.#inFlight.slice(this.#answered);
+    return this.#inFlight.slice(this.#responseCount);
   }
 
   /** Buffers a request. `flush()` sends it. */
@@ -115,7 +115,7 @@ export class Pipeline {
     this.#isEnded = true;
     this.#connection.close();
     const unanswered = this.unanswered().filter((request) => !request.settled);
-    this.#events.onEnd(reason, unanswered, this.#isRestUndone);
+    this.#events.onEnd(reason, unanswered, this.#isRemainderUnprocessed);
   }
 
   async #send(): Promise<void> {
@@ -155,17 +155,19 @@ export class Pipeline {
       this.hasResponse = true;
       const response = parseResponse(this.#reader.bytes, this.#reader.start, this.#reader.end);
       if (this.inFlight === 0) throw unsolicitedError(response);
-      const request = this.#inFlight[this.#answered++]!;
-      if (this.#answered === this.#inFlight.length) this.#inFlight.length = this.#answered = 0;
+      const request = this.#inFlight[this.#responseCount++]!;
+      if (this.#responseCount === this.#inFlight.length) {
+        this.#inFlight.length = this.#responseCount = 0;
+      }
       if (!request.settled) this.#settle(request, response);
       if (response.kind === "error" && closesConnection(response.message)) {
-        this.#isRestUndone = true;
+        this.#isRemainderUnprocessed = true;
         throw new ProtocolError("The node closed the connection.");
       }
     }
-    if (this.#answered >= COMPACT_AT_COMPLETED) {
-      this.#inFlight = this.#inFlight.slice(this.#answered);
-      this.#answered = 0;
+    if (this.#responseCount >= COMPACT_AT_COMPLETED) {
+      this.#inFlight = this.#inFlight.slice(this.#responseCount);
+      this.#responseCount = 0;
     }
     if (status === "impossible") {
       throw new ProtocolError(
@@ -180,7 +182,7 @@ export class Pipeline {
     request.settled = true;
     this.#events.onResponded();
     try {
-      request.answer(response);
+      request.onResponse(response);
     } catch (error) {
       request.fail(error as Error);
       throw error; // Responses are out of sync with requests, so close the connection.

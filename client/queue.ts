@@ -1,5 +1,5 @@
 /**
- * The queue API: an async iterator over jobs, or a handler that is called for each job (spec/QUEUES.md).
+ * The queue API: an async iterator over jobs, or a handler that is called for each job (docs/guides/queues.md).
  *
  * Each loop runs one `QueueWorker`, which acquires jobs in batches sized by `Prefetch`. `LeaseRenewer` renews their
  * leases, and `Acknowledger` sends their results. All requests use the client's `HttpTransport`.
@@ -152,10 +152,10 @@ export class Queue implements AsyncIterable<Job> {
    */
   async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
     for (let from: number | null = 0; from !== null;) {
-      const page: { letters: DeadLetter[]; next: number | null } = await this.#parts.http(
+      const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#parts.http(
         `GET ${this.#requests.path}/dead-letters?from=${from}`,
       );
-      yield* page.letters;
+      yield* page.deadLetters;
       from = page.next;
     }
   }

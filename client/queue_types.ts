@@ -45,9 +45,9 @@ export interface DeadLetter {
 /** The result of `queue.redriveAll()`. */
 export interface RedriveResult {
   /** Number of messages that are available again. */
-  readonly sent: number;
+  readonly redriven: number;
   /** Number of messages that no longer exist in either the topic or the dead-letter topic. */
   readonly deleted: number;
   /** Number of remaining dead letters. Call again after workers have reduced the backlog. */
-  readonly left: number;
+  readonly remaining: number;
 }

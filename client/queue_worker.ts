@@ -106,7 +106,7 @@ export class QueueWorker {
         if (error !== null) this.#notify(error);
         this.#advance();
       },
-      onRefused: (error) => this.#fail(error),
+      onRejected: (error) => this.#fail(error),
     });
     const { signal } = options, stop = () => this.stop();
     this.drained = new Promise((resolve) =>
@@ -207,7 +207,7 @@ export class QueueWorker {
     this.#running.add(running);
     this.#leases.add(taken);
     // Isolate a final retry. Either it crashed its earlier workers, or a concurrent job did and must not do so again.
-    if (taken.isLastRetry) this.#pauseFor(aloneMsOf(taken), [running]);
+    if (taken.isLastRetry) this.#backOff(aloneMsOf(taken), [running]);
   }
 
   #drain(): void {
@@ -237,7 +237,7 @@ export class QueueWorker {
     if (!isRetriable(error)) return this.#fail(error);
     if (!this.#isOutageReported) this.#notify(error as Error);
     this.#isOutageReported = true;
-    if (!this.#isStopping) this.#pauseFor(RETRY_MS, []);
+    if (!this.#isStopping) this.#backOff(RETRY_MS, []);
   }
 
   #receive({ afterExpiry, attemptsMax, jobs, leaseMs }: TakeResponse): void {
@@ -280,7 +280,7 @@ export class QueueWorker {
       const suspects = running.filter(({ begunMs }) => begunMs > sinceMs);
       if (suspects.length === 0) return;
       this.#giveBack(retries);
-      this.#pauseFor(aloneMs, suspects);
+      this.#backOff(aloneMs, suspects);
     }
   }
 
@@ -299,7 +299,7 @@ export class QueueWorker {
     this.#hold = null;
   }
 
-  #pauseFor(delayMs: number, jobs: readonly RunningJob[]): void {
+  #backOff(delayMs: number, jobs: readonly RunningJob[]): void {
     this.#pause?.timer.cancel();
     this.#pause = {
       timer: this.#parts.clock.after(delayMs, () => this.#resume()),

@@ -5,7 +5,7 @@ import { QUIET_MS } from "./dispatcher.ts";
 import { RequestTimeoutError } from "./errors.ts";
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 
-/** A node behind a load balancer that drops the bytes of connections which were idle for too long. */
+/** A node behind a load balancer that silently drops connections after an idle timeout. */
 class BalancedBench {
   readonly #known: Connection[] = [];
   readonly #forgotten = new Set<Connection>();
@@ -53,7 +53,7 @@ Deno.test("WalrusClient sends no request on an idle connection that a load balan
   strictEqual(bench.a.connections, 3);
 });
 
-Deno.test("WalrusClient sends PING only after an idle time", async () => {
+Deno.test("WalrusClient sends PING only after an idle period", async () => {
   const bench = await Bench.make();
   const balanced = new BalancedBench(bench);
   const client = await balanced.connect();
@@ -69,7 +69,7 @@ Deno.test("WalrusClient sends PING only after an idle time", async () => {
   deepStrictEqual([bench.a.pings, bench.a.connections], [1, 1]);
 });
 
-Deno.test("WalrusClient sends no request if the node doesn't answer after an idle time", async () => {
+Deno.test("WalrusClient sends no request if the node doesn't respond after an idle period", async () => {
   const bench = await Bench.make();
   const client = await new BalancedBench(bench).connect();
   await bench.run(client.register("t"));

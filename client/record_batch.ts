@@ -120,13 +120,13 @@ class BatchDecoder {
     const bytes = this.#bytes, index = this.#index++, attributes = bytes[22]!;
     if (index >= this.#count) return null;
     const end = this.#signed() + this.#at++;
-    const ownMs = getInt64(bytes, 27) + this.#signed(), delta = this.#signed();
+    const createTimeMs = getInt64(bytes, 27) + this.#signed(), delta = this.#signed();
     const key = this.#field(), value = this.#field(), headers = this.#headers();
     if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
     // Use offset deltas only in compacted batches, which have gaps. In other batches the deltas may be unvalidated.
     const offset = this.baseOffset +
       (this.baseOffset + this.#count < this.endOffset ? delta : index);
-    const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : ownMs;
+    const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : createTimeMs;
     const timestampMs = ms >= 0 && Number.isSafeInteger(ms) ? ms : null;
     return { partition, offset, timestampMs, key, headers, value };
   }

@@ -25,7 +25,7 @@ Deno.test("scramKeys() derives the keys of the example in RFC 7677", async () =>
   );
 });
 
-Deno.test("scramKeys() has longer keys for SHA-512, and other ones for each salt", async () => {
+Deno.test("scramKeys() derives longer keys for SHA-512, and different keys for each salt", async () => {
   const password = new TextEncoder().encode("pencil");
   const keysWith = (salt: number) =>
     scramKeys("SCRAM-SHA-512", password, { salt: Uint8Array.of(salt), iterations: 1 });

@@ -6,7 +6,7 @@ import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 const READ_MS = 1000;
 const READ_BYTES = 50_000;
 
-/** Returns what a wrapper passes on. */
+/** Returns the members that a wrapper delegates unchanged. */
 function ofConnection(connection: Connection): Omit<Connection, "read"> {
   return {
     remote: connection.remote,
@@ -15,7 +15,7 @@ function ofConnection(connection: Connection): Omit<Connection, "read"> {
   };
 }
 
-/** Returns a bench whose topic `t` has these messages, and a client that reads slowly, until `link.isStuck`. */
+/** Returns a fixture with these messages in topic `t`, and a client that reads slowly until `link.isStuck` is set. */
 async function setUp(messages: readonly Uint8Array[]) {
   const bench = await Bench.make();
   const { clock } = bench;
@@ -37,7 +37,7 @@ async function setUp(messages: readonly Uint8Array[]) {
   return { clock, client, link, settle };
 }
 
-Deno.test("WalrusClient waits longer than its timeout for an answer while it is arriving", async () => {
+Deno.test("WalrusClient doesn't time out while a response is arriving", async () => {
   const { clock, client, link, settle } = await setUp(
     Array(2).fill(new Uint8Array(40 * READ_BYTES)),
   );
@@ -50,14 +50,14 @@ Deno.test("WalrusClient waits longer than its timeout for an answer while it is 
   await rejects(stuck, OutcomeUnknownError);
 });
 
-Deno.test("WalrusClient.get() loses no message behind others that arrive slowly", async () => {
+Deno.test("WalrusClient.get() loses no message that is queued behind slow responses", async () => {
   const lengths = Array.from({ length: 10 }, (_, i) => 3 * READ_BYTES + i);
   const { client, settle } = await setUp(lengths.map((length) => new Uint8Array(length)));
   const messages = await settle(Promise.all(lengths.map(() => client.get("t"))));
   deepStrictEqual(messages.map((message) => message?.length), lengths);
 });
 
-Deno.test("WalrusClient.get() loses no message if the process stands still until the deadline has passed", async () => {
+Deno.test("WalrusClient.get() loses no message if the process is paused past the deadline", async () => {
   const bench = await Bench.make();
   const { clock } = bench;
   bench.a.topics.set("t", { messages: [new Uint8Array(1)], cursor: 0 });
@@ -88,7 +88,7 @@ Deno.test("WalrusClient.get() loses no message if the process stands still until
   isStill = true;
   clock.after(5 * TIMEOUT_MS, () => {
     isStill = false;
-    for (const task of late) task(); // the timers come first
+    for (const task of late) task(); // timers run first
   });
   deepStrictEqual(await message, new Uint8Array(1));
 });

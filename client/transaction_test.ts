@@ -11,7 +11,7 @@ import { runTransaction, type TransactionParts } from "./transaction.ts";
 
 type Fetch = TransactionParts["consumer"]["fetch"];
 
-/** The result of a fetch that finds one message. */
+/** A fetch result with one message. */
 function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch> {
   const message = { partition: 0, offset, timestampMs: 0, key: null, headers: [], value: null };
   const messages = [{ ...message, ...more }];
@@ -24,11 +24,11 @@ function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch>
   });
 }
 
-/** A cluster with two partitions of one message each. `errors`: what the commits get, in turn. */
+/** A cluster with two partitions of one message each. `errors` are the results of successive commits. */
 function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offset)) {
   const sent: { key: string; body: unknown }[] = [];
   const clock = new SimClock(), range = { startOffset: 4, endOffset: 5, topicId: "id" };
-  // Partition 0 was trimmed behind the group's position. In partition 1 it has none.
+  // Partition 0 was trimmed past the group's committed offset. Partition 1 has no committed offset.
   const offsets = [2, null].map((committedOffset, partition) => ({
     partition,
     committedOffset,
@@ -49,7 +49,7 @@ function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offs
   return { parts, put, sent, keys: () => sent.map(({ key }) => key) };
 }
 
-Deno.test("runTransaction() names the position that is stored, and reads nothing twice", async () => {
+Deno.test("runTransaction() sends the committed offset that it expects, and reads nothing twice", async () => {
   const { parts, sent } = clusterWith([]);
   const counts = await runTransaction(parts, async (transaction) => {
     transaction.put("out/1", Uint8Array.of(255));
@@ -61,11 +61,11 @@ Deno.test("runTransaction() names the position that is stored, and reads nothing
   const positions = [{ ...place, partition: 0, from: 2 }, { ...place, partition: 1, from: null }];
   assert.deepEqual(sent[0]!.body, {
     messages: [{ topic: "out", partition: 1, key: null, value: { base64: "/w==" }, headers: [] }],
-    group: { name: "g", positions },
+    group: { name: "g", offsets: positions },
   });
 });
 
-Deno.test("runTransaction() moves no position of a read that has failed", async () => {
+Deno.test("runTransaction() commits no offset for a failed read", async () => {
   const { parts, sent } = clusterWith(
     [],
     (name, offset) => name === "in/1" ? Promise.reject(new Error()) : fetched(offset),
@@ -74,14 +74,14 @@ Deno.test("runTransaction() moves no position of a read that has failed", async 
   assert.deepEqual(sent, []);
 });
 
-Deno.test("runTransaction() repeats a request with its key, and the work with a new one", async () => {
+Deno.test("runTransaction() retries a request with the same key, and reruns the work with a new key", async () => {
   const errors = [new OutcomeUnknownError(), new UnavailableError(), new PositionMovedError()];
   const { keys, put } = clusterWith(errors);
   await put();
   assert.deepEqual(keys(), ["key 1", "key 1", "key 1", "key 2"]);
 });
 
-Deno.test("runTransaction() never says that nothing was done after an answer was lost", async () => {
+Deno.test("runTransaction() never reports a definite failure after a response was lost", async () => {
   await assert.rejects(clusterWith([new ForbiddenError()]).put(), ForbiddenError);
   for (const later of [new ForbiddenError(), new UnavailableError()]) {
     const errors = [new OutcomeUnknownError(), ...Array.from({ length: 99 }, () => later)];
@@ -89,13 +89,13 @@ Deno.test("runTransaction() never says that nothing was done after an answer was
   }
 });
 
-Deno.test("runTransaction() gives up if others always come first", async () => {
+Deno.test("runTransaction() fails after repeated conflicts", async () => {
   const { put, sent } = clusterWith(Array.from({ length: 99 }, () => new PositionMovedError()));
   await assert.rejects(put(), PositionMovedError);
   assert.equal(sent.length, 10);
 });
 
-Deno.test("runTransaction() reads no more long messages than one commit can copy", async () => {
+Deno.test("runTransaction() reads only as many large messages as fit in one commit", async () => {
   const value = new Uint8Array(13e6);
   const { parts } = clusterWith([], (name, offset) => {
     const partition = Number(name.at(-1));

@@ -18,7 +18,7 @@ import { isUnavailable } from "./response_values.ts";
 import { FrameReader, parseResponse, RequestWriter } from "./wire/mod.ts";
 
 /** Maximum size of the response, which is `OK` or an error. */
-const ANSWER_BYTES_MAX = 4096;
+const RESPONSE_BYTES_MAX = 4096;
 /**
  * The first request is padded with newlines to this size. A node ignores them, but other servers reject the request
  * immediately instead of waiting for more data. Its length prefix starts with a newline, which ends a line in HTTP and
@@ -71,11 +71,11 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
       isLate = true;
       connection.close(); // This interrupts the pending read.
     });
-    const refusal = await this.#rejectionOf(connection).catch((error: Error) => error.message);
+    const rejection = await this.#rejectionOf(connection).catch((error: Error) => error.message);
     timer.cancel();
-    if (refusal === null && !isLate) return connection;
+    if (rejection === null && !isLate) return connection;
     connection.close();
-    if (!isLate) throw new NetworkError("Other", `${action}: ${refusal}`);
+    if (!isLate) throw new NetworkError("Other", `${action}: ${rejection}`);
     throw new NetworkError("Timeout", `${action}: no response within ${timeoutMs} ms.`);
   }
 
@@ -84,12 +84,12 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     const request = new RequestWriter();
     for (const command of this.#commands) request.addCommand(command);
     await connection.write(request.bytes);
-    const reader = new FrameReader({ maxFrameBytes: ANSWER_BYTES_MAX });
+    const reader = new FrameReader({ maxFrameBytes: RESPONSE_BYTES_MAX });
     for (const command of this.#commands) {
-      const refusal = await readRejection(connection, reader, {
+      const rejection = await readRejection(connection, reader, {
         isLogin: command.startsWith("AUTH "),
       });
-      if (refusal !== null) return refusal;
+      if (rejection !== null) return rejection;
     }
     // The reader can be discarded. It has no buffered bytes, because no other request was sent.
     return null;
@@ -110,9 +110,9 @@ async function readRejection(
     }
     reader.filled(count);
   }
-  const answer = parseResponse(reader.bytes, reader.start, reader.end);
-  if (answer.kind === "ok") return null;
-  if (answer.kind !== "error") return UNEXPECTED_RESPONSE;
+  const response = parseResponse(reader.bytes, reader.start, reader.end);
+  if (response.kind === "ok") return null;
+  if (response.kind !== "error") return UNEXPECTED_RESPONSE;
   // An error response to the probe shows that the node is alive. A missing password fails the next request instead.
-  return isLogin || isUnavailable(answer.message) ? `${answer.message}.` : null;
+  return isLogin || isUnavailable(response.message) ? `${response.message}.` : null;
 }

@@ -1,8 +1,8 @@
 /**
- * Builds the files that the browser loads: a page, a script and a style sheet.
+ * Builds the console's static files: an HTML page, a script and a style sheet.
  *
- * `deno task console` does it while one works on the console. Otherwise nobody needs to: a node that runs from source builds
- * them when the first browser comes, if they are older than the code.
+ * `deno task console` runs the build during console development. A node that runs from source builds the files on the
+ * first browser request if they are older than the sources.
  *
  * @module
  */
@@ -14,13 +14,13 @@ import type { ConsoleFiles } from "../server/mod.ts";
 const CONSOLE = fileURLToPath(new URL(".", import.meta.url));
 const ENTRY = fileURLToPath(new URL("main.tsx", import.meta.url));
 const OUTPUT = fileURLToPath(new URL("../dist/console", import.meta.url));
-/** Files that are served as they are. */
+/** Files that are copied unchanged. */
 const PLAIN = ["icon.svg", "index.html"] as const;
-/** Gets its place last. If it is there, all are. */
+/** Moved into place last, so its presence means that the build is complete. */
 const SCRIPT = "main.js";
 const NAMES = [...PLAIN, "main.css", SCRIPT] as const;
 
-/** Returns the console's files, and builds them before if necessary. Needs Deno's command line. */
+/** Returns the console's files, after rebuilding them if they are stale. Requires the `deno` command. */
 export async function loadConsole(): Promise<ConsoleFiles> {
   if (await newestMs(CONSOLE) > await builtMs()) await build();
   const files = await Promise.all(NAMES.map(async (name) => {
@@ -32,7 +32,7 @@ export async function loadConsole(): Promise<ConsoleFiles> {
   return Object.fromEntries(files);
 }
 
-/** When the newest file of a folder was changed. */
+/** Returns the latest modification time of any file under a directory. */
 async function newestMs(folder: string): Promise<number> {
   let newest = 0;
   for await (const { isDirectory, name } of Deno.readDir(folder)) {
@@ -43,7 +43,7 @@ async function newestMs(folder: string): Promise<number> {
   return newest;
 }
 
-/** When the files were built; 0 if they weren't. */
+/** Returns the time of the last build, or 0 if there is none. */
 async function builtMs(): Promise<number> {
   try {
     return (await Deno.stat(`${OUTPUT}/${SCRIPT}`)).mtime!.getTime();
@@ -55,7 +55,7 @@ async function builtMs(): Promise<number> {
 
 async function build(): Promise<void> {
   await Deno.mkdir(`${OUTPUT}/..`, { recursive: true });
-  // Several nodes may build at once.
+  // Build in a temporary directory, because several nodes may build concurrently.
   const folder = await Deno.makeTempDir({ dir: `${OUTPUT}/..`, prefix: "console-" });
   try {
     const { stderr, success } = await new Deno.Command(Deno.execPath(), {
@@ -73,7 +73,7 @@ async function build(): Promise<void> {
       stdin: "null",
     }).output();
     if (!success) {
-      throw new Error(`The console can't be built: ${new TextDecoder().decode(stderr).trim()}`);
+      throw new Error(`Failed to build the console: ${new TextDecoder().decode(stderr).trim()}`);
     }
     for (const name of PLAIN) await Deno.copyFile(`${CONSOLE}/${name}`, `${folder}/${name}`);
     await Deno.mkdir(OUTPUT, { recursive: true });

@@ -1,5 +1,5 @@
 /**
- * The web console: a page in the browser that shows and changes a cluster. This file is where the browser begins.
+ * The browser entry point of the web console, a single-page application for monitoring and managing a cluster.
  *
  * @module
  */
@@ -21,11 +21,11 @@ import { UserPage, UsersPage } from "./users/mod.ts";
 import { Empty, linkTo, useRoute } from "./ui/mod.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
-/** An administrator may change what one may do, or log one out. */
+/** The session is polled because a superuser may change the user's ACLs or close the session. */
 const SESSION_REFRESH_MS = 30_000;
 
 function Console(): JSX.Element {
-  const { path: [place = "topics", name, part = ""] } = useRoute();
+  const { path: [section = "topics", name, part = ""] } = useRoute();
   const session = usePolled<Session>(apiPath(["session"]), SESSION_REFRESH_MS);
   const cluster = usePolled<Cluster>(apiPath(["cluster"]), CLUSTER_REFRESH_MS);
   useClusterHistory(cluster.value);
@@ -40,18 +40,18 @@ function Console(): JSX.Element {
   }
   const logOut = () =>
     void request(apiPath(["session"]), { method: "DELETE" }).catch(() => {}).then(refresh);
-  const { rights = [], user = null } = session.value ?? {};
-  const isAdministrator = rights.some(({ operation, resource }) =>
+  const { acls = [], user = null } = session.value ?? {};
+  const isSuperuser = acls.some(({ operation, resource }) =>
     operation === "alter" && resource === "cluster"
   );
-  // Where everybody may do something, nobody is asked for a login. In an open cluster there is none.
-  const mayLogIn = session.value !== null && user === null && !isAdministrator;
+  // Offer a login if anonymous access is limited: the node won't demand one. A cluster without users has no login.
+  const mayLogIn = session.value !== null && user === null && !isSuperuser;
   return (
     <Shell
       cluster={cluster}
-      place={place}
+      section={section}
       user={user}
-      title={name ?? place}
+      title={name ?? section}
       onLogIn={mayLogIn ? () => setLoggingIn(true) : null}
       onLogOut={logOut}
     >
@@ -59,25 +59,25 @@ function Console(): JSX.Element {
         cluster={cluster}
         name={name}
         part={part}
-        place={place}
-        canDescribeAll={session.value === null || isAdministrator}
+        section={section}
+        canDescribeAll={session.value === null || isSuperuser}
       />
     </Shell>
   );
 }
 
 function Page(
-  { cluster, name, part, place, canDescribeAll }: {
+  { cluster, name, part, section, canDescribeAll }: {
     cluster: Polled<Cluster>;
-    /** The parts of the address. */
-    place: string;
+    /** Segments of the route. */
+    section: string;
     name: string | undefined;
     part: string;
-    /** Whether every topic and group is listed. */
+    /** Whether the user is authorized to list all topics and groups. */
     canDescribeAll: boolean;
   },
 ): JSX.Element {
-  switch (place) {
+  switch (section) {
     case "topics":
       return name === undefined
         ? <TopicsPage canDescribeAll={canDescribeAll} />
@@ -98,9 +98,9 @@ function Page(
       return name === undefined ? <UsersPage /> : <UserPage key={name} name={name} />;
     default:
       return (
-        <Empty title="There is no such page">
+        <Empty title="Page not found">
           <p>
-            <a href={linkTo(["topics"])}>Go to the topics</a>
+            <a href={linkTo(["topics"])}>Go to topics</a>
           </p>
         </Empty>
       );

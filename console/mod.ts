@@ -1,12 +1,12 @@
 /**
- * The web console, which a node serves on its client port. `main.tsx` is where the browser begins. Its folders:
+ * The web console, which a node serves on its client port. `main.tsx` is the browser entry point.
  *
- * - `api/`: requests to the node, and values that are kept up to date
- * - `ui/`: lists, dialogs, fields, charts and addresses
- * - `shell/`: what is around every page
- * - `messages/`, `topics/`, `groups/`, `cluster/`, `users/`: the pages
+ * - `api/`: requests, polling and time series
+ * - `ui/`: lists, dialogs, form controls, charts and routing
+ * - `shell/`: navigation and login
+ * - `messages/`, `topics/`, `groups/`, `queues/`, `transactions/`, `cluster/`, `users/`: the pages
  *
- * All that runs in the browser. Only `build.ts`, which makes its files, runs in Deno.
+ * All code runs in the browser, except `build.ts`, which bundles it in Deno.
  *
  * @module
  */

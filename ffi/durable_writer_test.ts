@@ -9,18 +9,18 @@ const EINVAL = 22;
 
 interface Scene {
   writer: DurableWriter;
-  /** Its descriptors. */
+  /** Descriptors of the test file. */
   file: { fd: number; directFd: number };
-  /** One that may only read. */
+  /** A read-only descriptor. */
   readOnlyFd: number;
-  /** A device that can't be synced. */
+  /** A device that does not support sync. */
   unsyncableFd: number;
-  /** Two blocks. */
+  /** A buffer of two blocks. */
   buffer: Uint8Array;
   content(): Promise<Uint8Array>;
 }
 
-/** Returns why it can't be tested here. */
+/** Returns the reason if the test cannot run on this host. */
 async function withWriter(check: (scene: Scene) => Promise<void> | void): Promise<string | null> {
   const opened = await openShim();
   if (!opened.ok) return opened.reason;
@@ -37,7 +37,7 @@ function whyNoWriter(shim: Shim): string {
   const opened = shim.openRing(1);
   if (!opened.ok) return opened.reason;
   opened.ring.close();
-  return "this kernel has no io_uring that is new enough";
+  return "this kernel does not support io_uring well enough";
 }
 
 async function inFile(
@@ -87,33 +87,36 @@ const block = (buffer: Uint8Array, index: number) => ({
   length: BLOCK_BYTES,
 });
 
-testWriter("returns the result of a write that is done within the wait", async (scene) => {
+testWriter("returns the result of a write that completes within the wait time", async (scene) => {
   const { writer, file, buffer, content } = scene;
   for (const index of [0, 1]) {
     buffer.fill(index + 1, index * BLOCK_BYTES);
     let result = writer.start(file, block(buffer, index), LONG_US);
-    if (result === "running") result = await writer.finished(); // the disk hangs
+    if (result === "running") result = await writer.finished(); // The disk is stalled.
     assert.equal(result, "done");
   }
   assert.deepEqual(await content(), buffer);
 });
 
-testWriter("finds the result later, or waits for it on another thread", async (scene) => {
-  const { writer, file, buffer, content } = scene;
-  for (let round = 0; round < 20; round++) {
-    buffer.fill(round);
-    let result = writer.start(file, { ...block(buffer, 0), length: buffer.length }, 0);
-    if (result === "running" && round % 2 === 0) result = await writer.finished();
-    while (result === "running") {
-      await new Promise((resolve) => setTimeout(resolve, 1));
-      result = writer.result();
+testWriter(
+  "supports polling for the result, or waiting for it on another thread",
+  async (scene) => {
+    const { writer, file, buffer, content } = scene;
+    for (let round = 0; round < 20; round++) {
+      buffer.fill(round);
+      let result = writer.start(file, { ...block(buffer, 0), length: buffer.length }, 0);
+      if (result === "running" && round % 2 === 0) result = await writer.finished();
+      while (result === "running") {
+        await new Promise((resolve) => setTimeout(resolve, 1));
+        result = writer.result();
+      }
+      assert.equal(result, "done");
+      assert.deepEqual(await content(), buffer);
     }
-    assert.equal(result, "done");
-    assert.deepEqual(await content(), buffer);
-  }
-});
+  },
+);
 
-testWriter("says which call failed, and does not sync after a failed write", async (scene) => {
+testWriter("reports which call failed, and does not sync after a failed write", async (scene) => {
   const { writer, file, readOnlyFd, unsyncableFd, buffer } = scene;
   const cases = [
     { files: { ...file, directFd: readOnlyFd }, expected: { op: "write", errno: EBADF } },
@@ -130,7 +133,7 @@ testWriter("says which call failed, and does not sync after a failed write", asy
   }
 });
 
-testWriter("writes through the cache what is not in whole blocks", async (scene) => {
+testWriter("uses the page cache for writes that are not block-aligned", async (scene) => {
   const { writer, file, readOnlyFd, buffer, content } = scene;
   const whole = block(buffer, 0);
   const parts = [{ fileOffset: 8 }, { bufferOffset: 8 }, { length: 8 }];
@@ -145,13 +148,16 @@ testWriter("writes through the cache what is not in whole blocks", async (scene)
   }
 });
 
-testWriter("refuses an empty write, and one write during another", async (scene) => {
+testWriter("rejects an empty write and a concurrent write", async (scene) => {
   const { writer, file, buffer } = scene;
   const whole = block(buffer, 0);
   assert.equal(writer.start(file, { ...whole, length: 0 }, 0), "refused");
-  assert.throws(() => writer.start(file, { ...whole, length: 3 * BLOCK_BYTES }, 0), /inside/);
+  assert.throws(
+    () => writer.start(file, { ...whole, length: 3 * BLOCK_BYTES }, 0),
+    /within its buffer/,
+  );
   if (writer.start(file, whole, 0) !== "running") return;
-  assert.throws(() => writer.start(file, whole, 0), /one write at a time/);
+  assert.throws(() => writer.start(file, whole, 0), /only one write may be in flight/);
   assert.throws(() => writer.close(), /idle when it is closed/);
   assert.equal(await writer.finished(), "done");
 });

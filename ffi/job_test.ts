@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Job } from "./job.ts";
 
-Deno.test("Job keeps every descriptor, wherever its array grows", () => {
+Deno.test("Job retains all descriptors when its array grows", () => {
   const transfer = { fileOffset: 0, buffer: new Uint8Array(1), bufferOffset: 0, length: 1 };
   const syncs = Array.from({ length: 12 }, (_, i) => 100 + i);
   for (let transfers = 0; transfers < 12; transfers++) {

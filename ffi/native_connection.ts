@@ -14,7 +14,7 @@ import {
   NetworkError,
   networkErrorOf,
 } from "../world/mod.ts";
-import { LONG_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./long_sends.ts";
+import { LARGE_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./large_sends.ts";
 import { type Reactor, READABLE, type ReadyHandler, SOCKET_EVENTS, WRITABLE } from "./reactor.ts";
 import { errnoName } from "./shim.ts";
 
@@ -106,9 +106,9 @@ export class NativeConnection implements Connection, DirectConnection {
       vectors[2 * index + 1] = BigInt(length);
       lengthBytes += length;
     }
-    const { longSends, sockets } = this.#reactor;
-    const isLong = lengthBytes > UNSENT_BYTES_MAX && longSends.allows(this.#fd);
-    const unsentMax = isLong ? LONG_UNSENT_BYTES_MAX : UNSENT_BYTES_MAX;
+    const { largeSends, sockets } = this.#reactor;
+    const isLong = lengthBytes > UNSENT_BYTES_MAX && largeSends.allows(this.#fd);
+    const unsentMax = isLong ? LARGE_UNSENT_BYTES_MAX : UNSENT_BYTES_MAX;
     return sockets.walrus_send_parts(this.#fd, vectors, count, unsentMax);
   }
 
@@ -133,7 +133,7 @@ export class NativeConnection implements Connection, DirectConnection {
   close(): void {
     if (this.#fd < 0) return;
     this.#unwatch();
-    this.#reactor.longSends.recordClose(this.#fd);
+    this.#reactor.largeSends.recordClose(this.#fd);
     this.#reactor.sockets.walrus_close(this.#fd);
     this.#fd = -1;
     const read = this.#read;

@@ -3,7 +3,7 @@ import { type Clock, type Connection, sleep } from "../world/mod.ts";
 import { skippable } from "../tests/helpers/world/mod.ts";
 import { testNetwork } from "../tests/helpers/world/network_cases.ts";
 import { KEEP_ALIVE_MS, RealClock } from "../world/real/mod.ts";
-import { LONG_SENDS_MAX, LONG_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./long_sends.ts";
+import { LARGE_SENDS_MAX, LARGE_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./large_sends.ts";
 import { buildShim, NativeNetwork, Reactor } from "./mod.ts";
 
 const built = await buildShim();
@@ -33,7 +33,7 @@ Deno.test({
     const client = await Deno.connect({ hostname: "127.0.0.1", port: listener.address.port });
     await assert.rejects(listener.accept(), /a limit is reached/);
     assert.equal(await client.read(new Uint8Array(1)), null);
-    // Other tests open files in the same process, so only this descriptor counts.
+    // Other tests open files in the same process, so check only this descriptor.
     const { sockets } = reactor;
     let opened = -1;
     const closed: number[] = [];
@@ -58,7 +58,7 @@ Deno.test({
 
 Deno.test({
   ...skippable(
-    "NativeNetwork.connect() leaves time for a host's other addresses if nobody answers at the first",
+    "NativeNetwork.connect() tries a host's other addresses if the first does not respond",
     whyNot,
   ),
   fn: async () => {
@@ -66,7 +66,7 @@ Deno.test({
     const reactor = Reactor.open(built.path, clock);
     const timeoutMs = 60_000;
     let tried = 0;
-    // The first address gets half of the time, which ends at once.
+    // The first address gets half of the timeout, which expires immediately here.
     const after: Clock["after"] = (delayMs, task) => {
       if (tried === 1) assert(delayMs <= timeoutMs / 2, `${delayMs} ms`);
       return clock.after(tried === 1 ? 0 : delayMs, task);
@@ -83,7 +83,7 @@ Deno.test({
       (addresses as Uint8Array).copyWithin(128, 0, 128);
       return 2;
     };
-    // A socket that listens is never writable, like one that gets no answer.
+    // A listening socket is never writable, which simulates an unresponsive peer.
     const connect: typeof sockets.walrus_connect = (...args) =>
       ++tried === 1
         ? sockets.walrus_listen(new TextEncoder().encode("127.0.0.1\0"), new Int32Array(1), 1)
@@ -98,7 +98,7 @@ Deno.test({
   },
 });
 
-/** Runs `use` with so many accepted connections, and their clients. */
+/** Runs `use` with the given number of accepted connections and their clients. */
 async function withConnections(
   count: number,
   use: (reactor: Reactor, accepted: Connection[], clients: Deno.Conn[]) => Promise<void>,
@@ -136,7 +136,7 @@ Deno.test({
   fn: () =>
     withConnections(1, async (_reactor, [connection]) => {
       const piece = new Uint8Array(64 * 1024);
-      // After long parts the usual limit applies again.
+      // After the large sends, the normal limit applies again.
       let taken = connection!.direct!.sendParts!([new Uint8Array(UNSENT_BYTES_MAX + 1)]);
       for (let round = 0; round < 5; round++) {
         for (let sent; (sent = connection!.direct!.send(piece)) > 0;) taken += sent;
@@ -149,11 +149,11 @@ Deno.test({
 Deno.test({
   ...skippable("NativeNetwork counts no long parts that a reset has dropped", whyNot),
   fn: () =>
-    withConnections(LONG_SENDS_MAX + 1, async (_reactor, accepted, clients) => {
-      const parts = [new Uint8Array(2 * LONG_UNSENT_BYTES_MAX)];
+    withConnections(LARGE_SENDS_MAX + 1, async (_reactor, accepted, clients) => {
+      const parts = [new Uint8Array(2 * LARGE_UNSENT_BYTES_MAX)];
       for (const connection of accepted) {
         assert(connection.direct!.sendParts!(parts) > 3 * UNSENT_BYTES_MAX);
-        clients.shift()!.close(); // with unread bytes
+        clients.shift()!.close(); // Closes with unread data.
         await connection.read(new Uint8Array(1)).catch(() => null);
         connection.close();
       }
@@ -163,15 +163,15 @@ Deno.test({
 Deno.test({
   ...skippable("NativeNetwork leaves the system long parts for only a few clients", whyNot),
   fn: () =>
-    withConnections(LONG_SENDS_MAX + 1, async (_reactor, accepted, clients) => {
-      const parts = [new Uint8Array(2 * LONG_UNSENT_BYTES_MAX)];
+    withConnections(LARGE_SENDS_MAX + 1, async (_reactor, accepted, clients) => {
+      const parts = [new Uint8Array(2 * LARGE_UNSENT_BYTES_MAX)];
       const send = (index: number) => accepted[index]!.direct!.sendParts!(parts);
-      const sent = Array.from({ length: LONG_SENDS_MAX }, (_, index) => send(index));
+      const sent = Array.from({ length: LARGE_SENDS_MAX }, (_, index) => send(index));
       assert(sent.every((bytes) => bytes > 3 * UNSENT_BYTES_MAX), `${sent} bytes`);
       accepted[1]!.close();
-      assert(send(LONG_SENDS_MAX) < 3 * UNSENT_BYTES_MAX);
+      assert(send(LARGE_SENDS_MAX) < 3 * UNSENT_BYTES_MAX);
       const into = new Uint8Array(sent[0]!);
       for (let left = sent[0]!; left > 0;) left -= (await clients[0]!.read(into))!;
-      assert(send(LONG_SENDS_MAX) > 3 * UNSENT_BYTES_MAX, "the first one has made room");
+      assert(send(LARGE_SENDS_MAX) > 3 * UNSENT_BYTES_MAX, "the first one has made room");
     }),
 });

@@ -21,7 +21,7 @@
 
 import { Socket } from "node:net";
 import { assert, type Clock, Scheduler } from "../world/mod.ts";
-import { LongSends } from "./long_sends.ts";
+import { LargeSends } from "./large_sends.ts";
 import { errnoName } from "./shim.ts";
 
 /** Maximum time that an idle turn blocks, in milliseconds. */
@@ -89,7 +89,7 @@ export class Reactor {
     after: (delayMs, task) => this.#clock.after(delayMs, task),
     soon: (task) => this.soon(task),
   });
-  readonly longSends: LongSends;
+  readonly largeSends: LargeSends;
   readonly #clock: Clock;
   readonly #library: Library;
   readonly #pointer: Deno.PointerValue;
@@ -135,7 +135,7 @@ export class Reactor {
     this.#clock = clock;
     this.#library = library;
     this.#pointer = pointer;
-    this.longSends = new LongSends(clock, library.symbols.walrus_unsent);
+    this.largeSends = new LargeSends(clock, library.symbols.walrus_unsent);
     const onread = {
       buffer: new Uint8Array(WAKEUP_BYTES),
       callback: () => {

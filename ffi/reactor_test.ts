@@ -44,7 +44,7 @@ function openEvent() {
   };
 }
 
-testReactor("reports each signal of an eventfd that nobody reads", async (reactor) => {
+testReactor("reports each signal of an eventfd that is never read", async (reactor) => {
   const event = openEvent();
   let seen = 0;
   let wake = () => {};
@@ -52,14 +52,14 @@ testReactor("reports each signal of an eventfd that nobody reads", async (reacto
     seen++;
     wake();
   });
-  await pauseMs(5); // an eventfd is writable from the start, which is an event, too
+  await pauseMs(5); // An eventfd is initially writable, which also raises an event.
   for (let round = 0; round < 20; round++) {
     const before = seen;
     const noticed = new Promise<void>((resolve) => wake = resolve);
     event.signal();
     await noticed;
     assert(seen > before);
-    if (round % 5 === 0) await pauseMs(10); // it sleeps meanwhile
+    if (round % 5 === 0) await pauseMs(10); // Lets the reactor go to sleep.
   }
   unwatch();
   const before = seen;
@@ -69,7 +69,7 @@ testReactor("reports each signal of an eventfd that nobody reads", async (reacto
   event.close();
 });
 
-testReactor("runs tasks soon, and lets the runtime handle its own events", async (reactor) => {
+testReactor("runs tasks promptly, and lets the runtime handle its own events", async (reactor) => {
   const event = openEvent();
   let isOver = false;
   let turns = 0;
@@ -90,75 +90,81 @@ testReactor("runs tasks soon, and lets the runtime handle its own events", async
   event.close();
 });
 
-testReactor("lets the runtime handle its events also while it always has some", async (reactor) => {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const near = await Deno.connect({ hostname: "127.0.0.1", port: listener.addr.port });
-  const far = await listener.accept();
-  const byte = new Uint8Array(1);
-  const all = new Uint8Array(4096);
-  let isOver = false;
-  const again = () => {
-    const endMs = clock.nowMs() + 1;
-    while (clock.nowMs() < endMs) { /* the next timer becomes due */ }
-    if (!isOver) reactor.soon(again);
-  };
-  again();
-  // Timers run between the runtime's look and the bell.
-  const timer = setInterval(() => near.write(byte), 1);
-  const before = reactor.turns;
-  for (let count = 0; count < 50; count++) await far.read(all);
-  const turns = (reactor.turns - before) / 50;
-  clearInterval(timer);
-  isOver = true;
-  await pauseMs(2);
-  for (const one of [near, far, listener]) one.close();
-  assert(turns < 10, `${turns} turns for each event`);
-});
+testReactor(
+  "lets the runtime handle its events even if some are always pending",
+  async (reactor) => {
+    const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const near = await Deno.connect({ hostname: "127.0.0.1", port: listener.addr.port });
+    const far = await listener.accept();
+    const byte = new Uint8Array(1);
+    const all = new Uint8Array(4096);
+    let isOver = false;
+    const again = () => {
+      const endMs = clock.nowMs() + 1;
+      while (clock.nowMs() < endMs) { /* the next timer becomes due */ }
+      if (!isOver) reactor.soon(again);
+    };
+    again();
+    // Timers run between the runtime's poll and the reactor's wakeup.
+    const timer = setInterval(() => near.write(byte), 1);
+    const before = reactor.turns;
+    for (let count = 0; count < 50; count++) await far.read(all);
+    const turns = (reactor.turns - before) / 50;
+    clearInterval(timer);
+    isOver = true;
+    await pauseMs(2);
+    for (const one of [near, far, listener]) one.close();
+    assert(turns < 10, `${turns} turns for each event`);
+  },
+);
 
-testReactor("takes results of the runtime's threads soon, however busy it is", async (reactor) => {
-  const signature = { parameters: ["i32", "buffer"], result: "i32" } as const;
-  const libc = Deno.dlopen("libc.so.6", {
-    here: { ...signature, name: "clock_gettime" },
-    onThread: { ...signature, name: "clock_gettime", nonblocking: true },
-  });
-  const [seconds, nanoseconds] = [0, 1];
-  const time = new BigInt64Array(2);
-  const nsOf = () => time[seconds]! * 1_000_000_000n + time[nanoseconds]!;
-  const turns: bigint[] = [];
-  let isOver = false;
-  const again = () => {
-    libc.symbols.here(CLOCK_MONOTONIC, time);
-    turns.push(nsOf());
-    const endMs = clock.nowMs() + 0.1;
-    while (clock.nowMs() < endMs) { /* a turn with work */ }
-    if (!isOver) reactor.soon(again);
-  };
-  again();
-  const longestWait = async () => {
-    let most = 0;
-    for (const endMs = clock.nowMs() + 300; clock.nowMs() < endMs;) {
-      const done = new BigInt64Array(2);
-      await libc.symbols.onThread(CLOCK_MONOTONIC, done);
-      time.set(done);
-      const doneNs = nsOf();
-      let late = 0;
-      while (late < turns.length && turns[turns.length - 1 - late]! > doneNs) late++;
-      most = Math.max(most, late);
-    }
-    return most;
-  };
-  // On a busy machine, the thread itself may wait for a processor after it has its result. So the best of several counts.
-  let most = Infinity;
-  for (let tries = 0; most > 5 && tries < 10; tries++) most = Math.min(most, await longestWait());
-  isOver = true;
-  await pauseMs(2);
-  libc.close();
-  assert(most <= 5, `a result waited for ${most} turns`);
-});
+testReactor(
+  "receives results from the runtime's threads promptly, even under load",
+  async (reactor) => {
+    const signature = { parameters: ["i32", "buffer"], result: "i32" } as const;
+    const libc = Deno.dlopen("libc.so.6", {
+      here: { ...signature, name: "clock_gettime" },
+      onThread: { ...signature, name: "clock_gettime", nonblocking: true },
+    });
+    const [seconds, nanoseconds] = [0, 1];
+    const time = new BigInt64Array(2);
+    const nsOf = () => time[seconds]! * 1_000_000_000n + time[nanoseconds]!;
+    const turns: bigint[] = [];
+    let isOver = false;
+    const again = () => {
+      libc.symbols.here(CLOCK_MONOTONIC, time);
+      turns.push(nsOf());
+      const endMs = clock.nowMs() + 0.1;
+      while (clock.nowMs() < endMs) { /* a turn with work */ }
+      if (!isOver) reactor.soon(again);
+    };
+    again();
+    const longestWait = async () => {
+      let most = 0;
+      for (const endMs = clock.nowMs() + 300; clock.nowMs() < endMs;) {
+        const done = new BigInt64Array(2);
+        await libc.symbols.onThread(CLOCK_MONOTONIC, done);
+        time.set(done);
+        const doneNs = nsOf();
+        let late = 0;
+        while (late < turns.length && turns[turns.length - 1 - late]! > doneNs) late++;
+        most = Math.max(most, late);
+      }
+      return most;
+    };
+    // On a busy host, the thread may wait for a CPU after it has its result, so use the best of several runs.
+    let most = Infinity;
+    for (let tries = 0; most > 5 && tries < 10; tries++) most = Math.min(most, await longestWait());
+    isOver = true;
+    await pauseMs(2);
+    libc.close();
+    assert(most <= 5, `a result waited for ${most} turns`);
+  },
+);
 
-testReactor("does nothing while nothing happens", async (reactor) => {
+testReactor("does no work while idle", async (reactor) => {
   reactor.soon(() => {});
-  // If the machine stops for a moment, the last turns come late.
+  // A process pause may delay the last turns.
   let before = -1;
   for (let pauses = 0; pauses < 20 && before !== reactor.turns; pauses++) {
     before = reactor.turns;

@@ -70,8 +70,8 @@
 #define SLOTS 8u
 #define CACHE_LINE_BYTES 64u
 /* Chunk size for direct writes that need no bounce buffer. */
-#ifndef DIRECT_PIECE_BYTES
-#define DIRECT_PIECE_BYTES (1u << 20)
+#ifndef DIRECT_CHUNK_BYTES
+#define DIRECT_CHUNK_BYTES (1u << 20)
 #endif
 /* Tests replace this with a failing call, to simulate a file system without fallocate. */
 #ifndef RESERVE_BLOCKS
@@ -88,7 +88,7 @@ enum kind { READ, WRITE, SYNC };
 static const int FAILED[] = {[READ] = 3, [WRITE] = 1, [SYNC] = 2};
 
 /* One kernel request: a transfer, part of a transfer, or a sync. */
-struct piece {
+struct chunk {
   uint64_t offset;
   uint8_t *at;
   uint64_t left;
@@ -102,7 +102,7 @@ struct ring {
   struct io_uring uring;
   unsigned entries;
   unsigned *resume; /* chunks to resubmit after a short transfer or EAGAIN; capacity is `entries` */
-  struct piece *pieces;
+  struct chunk *chunks;
   size_t capacity;
   uint8_t *slots; /* allocated on first use */
   uint32_t free_slots;
@@ -136,7 +136,7 @@ EXPORT void *walrus_ring_open(uint32_t entries, int32_t *error) {
 EXPORT void walrus_ring_close(struct ring *ring) {
   io_uring_queue_exit(&ring->uring);
   free(ring->resume);
-  free(ring->pieces);
+  free(ring->chunks);
   free(ring->slots);
   free(ring);
 }
@@ -150,90 +150,90 @@ static void fail(double *job, enum kind kind, int error, unsigned index) {
   job[2] = index;
 }
 
-static void advance(struct piece *piece, uint64_t by) {
-  piece->offset += by;
-  piece->at += by;
-  piece->left -= by;
+static void advance(struct chunk *chunk, uint64_t by) {
+  chunk->offset += by;
+  chunk->at += by;
+  chunk->left -= by;
 }
 
-static unsigned step_bytes(const struct piece *piece) {
-  return piece->left > MAX_TRANSFER_BYTES ? MAX_TRANSFER_BYTES : (unsigned)piece->left;
+static unsigned step_bytes(const struct chunk *chunk) {
+  return chunk->left > MAX_TRANSFER_BYTES ? MAX_TRANSFER_BYTES : (unsigned)chunk->left;
 }
 
 /* Ensures capacity for `more` chunks after the first `count`. */
-static int grow_pieces(struct ring *ring, size_t count, size_t more) {
+static int grow_chunks(struct ring *ring, size_t count, size_t more) {
   if (count + more <= ring->capacity) return 1;
   size_t capacity = (count + more) * 2;
-  struct piece *grown = realloc(ring->pieces, capacity * sizeof *grown);
+  struct chunk *grown = realloc(ring->chunks, capacity * sizeof *grown);
   if (!grown) return 0;
-  ring->pieces = grown;
+  ring->chunks = grown;
   ring->capacity = capacity;
   return 1;
 }
 
 /* Copies the remainder of a chunk to a bounce buffer. Returns 0 if no slot is free. */
-static int maybe_copy(struct ring *ring, struct piece *piece) {
-  if (piece->slot == NEEDS_SLOT) {
+static int maybe_copy(struct ring *ring, struct chunk *chunk) {
+  if (chunk->slot == NEEDS_SLOT) {
     if (ring->free_slots == 0) return 0;
-    piece->slot = __builtin_ctz(ring->free_slots);
-    ring->free_slots &= ~(1u << piece->slot);
+    chunk->slot = __builtin_ctz(ring->free_slots);
+    ring->free_slots &= ~(1u << chunk->slot);
   }
-  memcpy(ring->slots + (size_t)piece->slot * SLOT_BYTES, piece->at, piece->left);
+  memcpy(ring->slots + (size_t)chunk->slot * SLOT_BYTES, chunk->at, chunk->left);
   return 1;
 }
 
-static void *memory_of(struct ring *ring, const struct piece *piece) {
-  return piece->slot < 0 ? piece->at : ring->slots + (size_t)piece->slot * SLOT_BYTES;
+static void *memory_of(struct ring *ring, const struct chunk *chunk) {
+  return chunk->slot < 0 ? chunk->at : ring->slots + (size_t)chunk->slot * SLOT_BYTES;
 }
 
-static void let_go(struct ring *ring, struct piece *piece) {
-  if (piece->slot >= 0) ring->free_slots |= 1u << piece->slot;
-  piece->slot = NO_SLOT;
+static void release_slot(struct ring *ring, struct chunk *chunk) {
+  if (chunk->slot >= 0) ring->free_slots |= 1u << chunk->slot;
+  chunk->slot = NO_SLOT;
 }
 
 /* Handles the result of one request. Returns true if the chunk is complete or has failed. */
-static int settle(double *job, struct piece *piece, enum kind kind, int64_t result, unsigned *again) {
+static int settle(double *job, struct chunk *chunk, enum kind kind, int64_t result, unsigned *again) {
   if ((result == -EINTR || result == -EAGAIN) && kind != SYNC && ++*again <= AGAIN_LIMIT) {
     if (result == -EAGAIN) usleep(AGAIN_PAUSE_US);
     return 0;
   }
   /* Never retry an interrupted fdatasync: it may have marked unwritten pages as clean. */
   if (result < 0) {
-    fail(job, kind, (int)-result, piece->index);
+    fail(job, kind, (int)-result, chunk->index);
     return 1;
   }
   if (kind == SYNC) return 1;
   if (result == 0) {
-    if (kind == WRITE) fail(job, kind, EIO, piece->index); /* reported success, but wrote nothing */
+    if (kind == WRITE) fail(job, kind, EIO, chunk->index); /* reported success, but wrote nothing */
     return 1;                                              /* for a read: end of file */
   }
   *again = 0;
-  advance(piece, (uint64_t)result);
-  return piece->left == 0;
+  advance(chunk, (uint64_t)result);
+  return chunk->left == 0;
 }
 
 /* Runs one chunk with plain system calls. The ring would add a wakeup, which costs about 9 of 95 microseconds. */
-static void run_one(struct ring *ring, double *job, struct piece *piece, enum kind kind) {
+static void run_one(struct ring *ring, double *job, struct chunk *chunk, enum kind kind) {
   unsigned again = 0;
   ssize_t result;
   do {
-    if (piece->slot != NO_SLOT) maybe_copy(ring, piece); /* this is the only chunk, so a slot is free */
-    void *memory = kind == SYNC ? NULL : memory_of(ring, piece);
-    result = kind == SYNC    ? fdatasync(piece->fd)
-             : kind == WRITE ? pwrite(piece->fd, memory, step_bytes(piece), (off_t)piece->offset)
-                             : pread(piece->fd, memory, step_bytes(piece), (off_t)piece->offset);
+    if (chunk->slot != NO_SLOT) maybe_copy(ring, chunk); /* this is the only chunk, so a slot is free */
+    void *memory = kind == SYNC ? NULL : memory_of(ring, chunk);
+    result = kind == SYNC    ? fdatasync(chunk->fd)
+             : kind == WRITE ? pwrite(chunk->fd, memory, step_bytes(chunk), (off_t)chunk->offset)
+                             : pread(chunk->fd, memory, step_bytes(chunk), (off_t)chunk->offset);
     if (result < 0) result = -errno;
-  } while (!settle(job, piece, kind, result, &again));
-  let_go(ring, piece);
+  } while (!settle(job, chunk, kind, result, &again));
+  release_slot(ring, chunk);
 }
 
-static void prepare(struct ring *ring, const struct piece *piece, enum kind kind) {
+static void prepare(struct ring *ring, const struct chunk *chunk, enum kind kind) {
   struct io_uring_sqe *sqe = io_uring_get_sqe(&ring->uring);
-  void *memory = memory_of(ring, piece);
-  if (kind == SYNC) io_uring_prep_fsync(sqe, piece->fd, IORING_FSYNC_DATASYNC);
-  else if (kind == WRITE) io_uring_prep_write(sqe, piece->fd, memory, step_bytes(piece), piece->offset);
-  else io_uring_prep_read(sqe, piece->fd, memory, step_bytes(piece), piece->offset);
-  io_uring_sqe_set_data64(sqe, (uint64_t)(piece - ring->pieces));
+  void *memory = memory_of(ring, chunk);
+  if (kind == SYNC) io_uring_prep_fsync(sqe, chunk->fd, IORING_FSYNC_DATASYNC);
+  else if (kind == WRITE) io_uring_prep_write(sqe, chunk->fd, memory, step_bytes(chunk), chunk->offset);
+  else io_uring_prep_read(sqe, chunk->fd, memory, step_bytes(chunk), chunk->offset);
+  io_uring_sqe_set_data64(sqe, (uint64_t)(chunk - ring->chunks));
 }
 
 /*
@@ -243,7 +243,7 @@ static void prepare(struct ring *ring, const struct piece *piece, enum kind kind
 static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
   struct io_uring *uring = &ring->uring;
   if (count == 1) {
-    run_one(ring, job, ring->pieces, kind);
+    run_one(ring, job, ring->chunks, kind);
     return;
   }
   size_t next = 0;
@@ -252,24 +252,24 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
   for (;;) {
     if (!has_failed(job)) {
       while (resumes > 0) { /* queued + inflight + resumes never exceed the ring's size */
-        struct piece *piece = &ring->pieces[ring->resume[--resumes]];
-        if (piece->slot != NO_SLOT) maybe_copy(ring, piece); /* it still owns its slot */
-        prepare(ring, piece, kind);
+        struct chunk *chunk = &ring->chunks[ring->resume[--resumes]];
+        if (chunk->slot != NO_SLOT) maybe_copy(ring, chunk); /* it still owns its slot */
+        prepare(ring, chunk, kind);
         queued++;
       }
       for (; next < count && queued + inflight < ring->entries; next++) {
-        struct piece *piece = &ring->pieces[next];
-        if (kind != SYNC && piece->left == 0) continue;
-        if (piece->slot != NO_SLOT) {
-          if (!maybe_copy(ring, piece)) break;
+        struct chunk *chunk = &ring->chunks[next];
+        if (kind != SYNC && chunk->left == 0) continue;
+        if (chunk->slot != NO_SLOT) {
+          if (!maybe_copy(ring, chunk)) break;
           /* Submit now, so that the device writes this chunk while we copy the next one. */
-          prepare(ring, piece, kind);
+          prepare(ring, chunk, kind);
           int submitted = io_uring_submit(uring);
           if (submitted > 0) inflight += (unsigned)submitted;
           queued += submitted > 0 ? 1 - (unsigned)submitted : 1;
           continue;
         }
-        prepare(ring, piece, kind);
+        prepare(ring, chunk, kind);
         queued++;
       }
     }
@@ -290,47 +290,47 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
 
     struct io_uring_cqe *cqe;
     while (inflight > 0 && io_uring_peek_cqe(uring, &cqe) == 0) {
-      struct piece *piece = &ring->pieces[io_uring_cqe_get_data64(cqe)];
+      struct chunk *chunk = &ring->chunks[io_uring_cqe_get_data64(cqe)];
       int result = cqe->res;
       io_uring_cqe_seen(uring, cqe);
       inflight--;
-      if (settle(job, piece, kind, result, &again)) let_go(ring, piece);
-      else ring->resume[resumes++] = (unsigned)(piece - ring->pieces);
+      if (settle(job, chunk, kind, result, &again)) release_slot(ring, chunk);
+      else ring->resume[resumes++] = (unsigned)(chunk - ring->chunks);
     }
     if (has_failed(job)) {
-      while (resumes > 0) let_go(ring, &ring->pieces[ring->resume[--resumes]]);
+      while (resumes > 0) release_slot(ring, &ring->chunks[ring->resume[--resumes]]);
     }
   }
 }
 
 /* Splits a range of full blocks into chunks for direct writes, and appends them. */
-static size_t add_direct(struct ring *ring, double *job, size_t count, struct piece blocks) {
+static size_t add_direct(struct ring *ring, double *job, size_t count, struct chunk blocks) {
   int is_aligned = (uintptr_t)blocks.at % BLOCK_BYTES == 0;
-  uint64_t piece_bytes = is_aligned ? DIRECT_PIECE_BYTES : SLOT_BYTES;
-  size_t more = (size_t)((blocks.left + piece_bytes - 1) / piece_bytes);
+  uint64_t chunk_bytes = is_aligned ? DIRECT_CHUNK_BYTES : SLOT_BYTES;
+  size_t more = (size_t)((blocks.left + chunk_bytes - 1) / chunk_bytes);
   if (!is_aligned && !ring->slots) ring->slots = aligned_alloc(BLOCK_BYTES, (size_t)SLOTS * SLOT_BYTES);
-  if (!grow_pieces(ring, count, more) || (!is_aligned && !ring->slots)) {
+  if (!grow_chunks(ring, count, more) || (!is_aligned && !ring->slots)) {
     fail(job, WRITE, ENOMEM, blocks.index);
     return count;
   }
   for (size_t i = 0; i < more; i++) {
-    struct piece *piece = &ring->pieces[count++];
-    *piece = blocks;
-    piece->left = blocks.left > piece_bytes ? piece_bytes : blocks.left;
-    if (!is_aligned) piece->slot = NEEDS_SLOT;
-    advance(&blocks, piece->left);
+    struct chunk *chunk = &ring->chunks[count++];
+    *chunk = blocks;
+    chunk->left = blocks.left > chunk_bytes ? chunk_bytes : blocks.left;
+    if (!is_aligned) chunk->slot = NEEDS_SLOT;
+    advance(&blocks, chunk->left);
   }
   return count;
 }
 
 /* Performs the buffered parts of a write immediately, and appends the direct parts as chunks. */
-static size_t begin_write(struct ring *ring, double *job, size_t count, struct piece whole, int direct_fd) {
+static size_t begin_write(struct ring *ring, double *job, size_t count, struct chunk whole, int direct_fd) {
   uint64_t end = whole.offset + whole.left;
   uint64_t from = (whole.offset + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
   uint64_t to = end / BLOCK_BYTES * BLOCK_BYTES;
   int is_whole = from == whole.offset && to == end && (uintptr_t)whole.at % BLOCK_BYTES == 0;
   if (direct_fd < 0 || (!is_whole && to < from + SPLIT_BYTES_MIN)) from = to = end;
-  struct piece head = whole, blocks = whole, tail = whole;
+  struct chunk head = whole, blocks = whole, tail = whole;
   head.left = from - whole.offset;
   advance(&blocks, from - whole.offset);
   blocks.left = to - from;
@@ -342,8 +342,8 @@ static size_t begin_write(struct ring *ring, double *job, size_t count, struct p
   return add_direct(ring, job, count, blocks);
 }
 
-static struct piece piece_of(const double *item, unsigned index) {
-  return (struct piece){
+static struct chunk chunk_of(const double *item, unsigned index) {
+  return (struct chunk){
     .fd = (int)item[FD],
     .offset = (uint64_t)item[OFFSET],
     .at = (uint8_t *)(uintptr_t)item[ADDRESS],
@@ -362,16 +362,16 @@ EXPORT void walrus_commit(struct ring *ring, double *job, uint32_t writes, uint3
   begin(job);
   for (uint32_t index = 0; index < writes && !has_failed(job); index++, item += TRANSFER_DOUBLES) {
     if (item[LENGTH] == 0) continue;
-    count = begin_write(ring, job, count, piece_of(item, index), (int)item[DIRECT_FD]);
+    count = begin_write(ring, job, count, chunk_of(item, index), (int)item[DIRECT_FD]);
   }
   if (count > 0 && !has_failed(job)) run(ring, job, count, WRITE);
   if (syncs == 0 || has_failed(job)) return;
-  if (!grow_pieces(ring, 0, syncs)) {
+  if (!grow_chunks(ring, 0, syncs)) {
     fail(job, SYNC, ENOMEM, 0);
     return;
   }
   for (uint32_t index = 0; index < syncs; index++) {
-    ring->pieces[index] = (struct piece){.fd = (int)item[index], .index = index, .slot = NO_SLOT};
+    ring->chunks[index] = (struct chunk){.fd = (int)item[index], .index = index, .slot = NO_SLOT};
   }
   run(ring, job, syncs, SYNC);
 }
@@ -381,16 +381,16 @@ EXPORT void walrus_read(struct ring *ring, double *job, uint32_t reads) {
   double *items = job + HEADER_DOUBLES;
   begin(job);
   if (reads == 0) return;
-  if (!grow_pieces(ring, 0, reads)) {
+  if (!grow_chunks(ring, 0, reads)) {
     fail(job, READ, ENOMEM, 0);
     return;
   }
   for (uint32_t index = 0; index < reads; index++) {
-    ring->pieces[index] = piece_of(items + (size_t)index * TRANSFER_DOUBLES, index);
+    ring->chunks[index] = chunk_of(items + (size_t)index * TRANSFER_DOUBLES, index);
   }
   run(ring, job, reads, READ);
   for (uint32_t index = 0; index < reads; index++) {
-    items[(size_t)index * TRANSFER_DOUBLES + LENGTH] = (double)ring->pieces[index].left;
+    items[(size_t)index * TRANSFER_DOUBLES + LENGTH] = (double)ring->chunks[index].left;
   }
 }
 

@@ -94,7 +94,7 @@ export class Shim {
     const errno = new Int32Array(1);
     const pointer = this.#library.symbols.walrus_ring_open(entries, errno);
     if (pointer !== null) return { ok: true, ring: new Ring(this.#library, pointer) };
-    return { ok: false, reason: explainRefusal(errnoName(errno[0]!)) };
+    return { ok: false, reason: explainRejection(errnoName(errno[0]!)) };
   }
 
   /** Opens a writer for inline commits. Returns `null` if io_uring is unavailable or too old. */
@@ -234,7 +234,7 @@ function prebuiltPath(): string | undefined {
   }
 }
 
-function explainRefusal(error: string): string {
+function explainRejection(error: string): string {
   switch (error) {
     case "EPERM":
       return "io_uring is not permitted (EPERM: check the container's seccomp profile and kernel.io_uring_disabled)";

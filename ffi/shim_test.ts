@@ -18,7 +18,7 @@ function testShim(name: string, fn: () => Promise<void>): void {
 }
 
 testShim(
-  "buildShim() builds each source once, also for concurrent calls",
+  "buildShim() builds each source once, even for concurrent calls",
   async () => {
     assert(built.ok);
     const again = await buildShim();
@@ -38,21 +38,21 @@ testShim(
   },
 );
 
-testShim("openShim() says why a library can't be loaded", async () => {
+testShim("openShim() reports why a library failed to load", async () => {
   const absent = await openShim({ path: "/nowhere/shim.so" });
   assert(!absent.ok);
-  assert.match(absent.reason, /^the shim can't be loaded: /);
+  assert.match(absent.reason, /^failed to load the shim: /);
   const foreign = await openShim({ path: "libc.so.6" });
   assert(!foreign.ok);
-  assert.match(foreign.reason, /^the shim can't be loaded: .*walrus_/s);
+  assert.match(foreign.reason, /^failed to load the shim: .*walrus_/s);
 });
 
-testShim("openShim() refuses a shim of another version", async () => {
+testShim("openShim() rejects a shim of another version", async () => {
   const other = await buildShim({ defines: ["WALRUS_SHIM_ABI=999"] });
   assert(other.ok);
   const opened = await openShim({ path: other.path });
   assert(!opened.ok);
-  assert.match(opened.reason, /is for another version \(999, need \d+\)$/);
+  assert.match(opened.reason, /has ABI version 999, expected \d+$/);
 });
 
 testShim("openShim() loads the prebuilt shim that WALRUS_SHIM names", async () => {
@@ -73,7 +73,7 @@ testShim("openShim() loads the prebuilt shim that WALRUS_SHIM names", async () =
   }
 });
 
-/** Copies this part and `world/` to a temporary folder, where it builds its own shim. */
+/** Copies `ffi/` and `world/` to a temporary directory, where the copy builds its own shim. */
 async function copyOfSource(): Promise<{ root: string; ffi: typeof import("./mod.ts") }> {
   const root = await Deno.makeTempDir({ prefix: "walrus_ffi_" });
   for (const part of ["ffi", "world"]) {
@@ -83,11 +83,11 @@ async function copyOfSource(): Promise<{ root: string; ffi: typeof import("./mod
   return { root, ffi: await import(`file://${root}/ffi/mod.ts`) };
 }
 
-testShim("openShim() rebuilds a damaged shim, readable for all users", async () => {
+testShim("openShim() rebuilds a corrupt shim, and makes it readable by all users", async () => {
   const { root, ffi } = await copyOfSource();
   const first = await ffi.buildShim();
   assert(first.ok && first.built);
-  // A power failure could leave it like this.
+  // A power loss could leave the file in this state.
   await Deno.truncate(first.path);
   const opened = await ffi.openShim();
   assert(opened.ok, JSON.stringify(opened));
@@ -96,11 +96,11 @@ testShim("openShim() rebuilds a damaged shim, readable for all users", async () 
   await Deno.remove(root, { recursive: true });
 });
 
-testShim("Shim.openRing() says why the kernel refuses a ring", async () => {
+testShim("Shim.openRing() reports why the kernel rejected a ring", async () => {
   const shim = await loadShim();
   const refused = shim.openRing(1 << 20);
   assert(!refused.ok);
-  assert.match(refused.reason, /^io_uring /);
+  assert.match(refused.reason, /^failed to set up io_uring /);
   shim.close();
 });
 
@@ -136,6 +136,6 @@ testShim("Shim.copyUncached() copies exactly the source, at any alignment", asyn
       assert.deepEqual(target, expected);
     }
   }
-  assert.throws(() => shim.copyUncached(new Uint8Array(400), 1, bytes), /inside its bytes/);
+  assert.throws(() => shim.copyUncached(new Uint8Array(400), 1, bytes), /within its buffer/);
   shim.close();
 });

@@ -10,8 +10,8 @@ import { print } from "../world/real/mod.ts";
 
 async function main(): Promise<number> {
   try {
-    const { path, form, remarks } = await buildExecutable();
-    for (const remark of remarks) print(remark);
+    const { path, form, warnings } = await buildExecutable();
+    for (const warning of warnings) print(warning);
     const { size } = await Deno.stat(path);
     print(
       `Built ${path} (${megabytes(size)}) with ${form === "launcher" ? "the launcher" : form}.`,

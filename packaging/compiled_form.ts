@@ -12,23 +12,23 @@ const COMPILE_TIMEOUT_MS = 300_000;
 const PROBE_TIMEOUT_MS = 4_000;
 const START_TIMEOUT_MS = 30_000;
 
-/** Where `deno compile` downloads the runtime from. */
+/** Download URL of the runtime that `deno compile` embeds. */
 const RUNTIME_URL = `https://dl.deno.land/release/v${DENO_PINNED}/denort-${Deno.build.target}.zip`;
 
-/** Checks whether `deno compile` can get its runtime. Returns the reason if it can't. */
+/** Checks whether the runtime for `deno compile` is cached or downloadable. Returns the reason if it isn't. */
 export async function findRuntime(): Promise<{ ok: true } | { ok: false; reason: string }> {
   if (Deno.env.get("DENORT_BIN")) return { ok: true };
   if (await isCached()) return { ok: true };
   try {
-    // Check first, because the compiler would try for 20 seconds.
-    const answer = await fetch(RUNTIME_URL, {
+    // Probe first, because `deno compile` would retry for 20 seconds.
+    const response = await fetch(RUNTIME_URL, {
       method: "HEAD",
       signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
     });
-    if (answer.ok) return { ok: true };
-    return { ok: false, reason: `can't download its runtime (HTTP ${answer.status})` };
+    if (response.ok) return { ok: true };
+    return { ok: false, reason: `failed to download its runtime (HTTP ${response.status})` };
   } catch {
-    return { ok: false, reason: "can't download its runtime" };
+    return { ok: false, reason: "failed to download its runtime" };
   }
 }
 
@@ -44,12 +44,12 @@ async function isCached(): Promise<boolean> {
       if (entry.name.startsWith("denort-")) return true;
     }
   } catch {
-    // The folder doesn't exist, so nothing is cached.
+    // The directory doesn't exist, so nothing is cached.
   }
   return false;
 }
 
-/** Writes the executable to `output`. Returns the reason if that is not possible. */
+/** Writes the executable to `output`. Returns the reason on failure. */
 export async function buildCompiledForm(
   { program, shim, shimBeside }: {
     program: readonly ProgramFile[];
@@ -83,10 +83,10 @@ export async function buildCompiledForm(
       timeoutMs: COMPILE_TIMEOUT_MS,
     });
     if (!compiled.success) return { ok: false, reason: firstLine(compiled.stderr) };
-    // With a wrong runtime, such as plain `deno`, the file would not be Walrus.
+    // Smoke test: with an invalid runtime, such as plain `deno`, the output would not run Walrus.
     const started = await run(temporary, { args: ["version"], timeoutMs: START_TIMEOUT_MS });
     if (!started.success || !started.stdout.startsWith(`walrus ${VERSION}\n`)) {
-      return { ok: false, reason: "its runtime is wrong (DENORT_BIN must name denort)" };
+      return { ok: false, reason: "invalid runtime (DENORT_BIN must point to denort)" };
     }
     await Deno.rename(temporary, output);
     return { ok: true };

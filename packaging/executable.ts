@@ -19,8 +19,8 @@ const SHIM_BESIDE = "walrus_shim.so";
 export interface BuiltExecutable {
   path: string;
   form: "deno compile" | "launcher";
-  /** Sentences for the user about how it was built. */
-  remarks: string[];
+  /** Messages for the user about fallbacks that the build used. */
+  warnings: string[];
 }
 
 /** Options of {@link buildExecutable}. */
@@ -32,11 +32,11 @@ export interface BuildOptions {
   codec?: Codec;
 }
 
-/** Builds the executable. @throws {BuildError} that says what is missing. */
+/** Builds the executable. @throws {BuildError} if a prerequisite is missing. */
 export async function buildExecutable(options: BuildOptions = {}): Promise<BuiltExecutable> {
   mustBeBuildable();
   await Deno.mkdir(DIST, { recursive: true });
-  // Builds share the files in `dist/build`, so they take turns: tests build while CI runs `deno task compile`.
+  // Builds share `dist/build`, so a lock serializes them. Tests may build while CI runs `deno task compile`.
   using turn = await Deno.open(`${DIST}/build.lock`, { create: true, write: true });
   await turn.lock(true);
   return await build(options);
@@ -45,24 +45,24 @@ export async function buildExecutable(options: BuildOptions = {}): Promise<Built
 async function build(options: BuildOptions): Promise<BuiltExecutable> {
   const path = options.output ?? `${DIST}/walrus`;
   const shim = await buildShim();
-  if (!shim.ok) throw new BuildError(`The io_uring shim can't be built: ${shim.reason}.`);
+  if (!shim.ok) throw new BuildError(`Failed to build the io_uring shim: ${shim.reason}.`);
   const commit = await commitOfSource();
-  const remarks: string[] = [];
+  const warnings: string[] = [];
 
   if (options.form !== "launcher") {
     const compiled = await maybeCompile({ path, shim: shim.path, commit });
-    if (compiled === null) return { path, form: "deno compile", remarks };
-    remarks.push(`deno compile can't be used: ${compiled}. Building with the launcher instead.`);
+    if (compiled === null) return { path, form: "deno compile", warnings };
+    warnings.push(`deno compile is unavailable: ${compiled}. Building with the launcher instead.`);
   }
   const program = await bundleProgram({ form: "launcher", commit });
   const input = { program, shim: shim.path, notice: await makeNotice(), version: VERSION };
   const codec = options.codec === undefined ? {} : { codec: options.codec };
-  const { why } = await buildLauncherForm({ ...input, ...codec }, path);
-  if (why !== null) remarks.push(`The executable is not compressed: ${why}.`);
-  return { path, form: "launcher", remarks };
+  const { reason } = await buildLauncherForm({ ...input, ...codec }, path);
+  if (reason !== null) warnings.push(`The executable is not compressed: ${reason}.`);
+  return { path, form: "launcher", warnings };
 }
 
-/** Builds with `deno compile`. Returns `null`, or the reason if that is not possible. */
+/** Builds with `deno compile`. Returns `null` on success, or the reason for the failure. */
 async function maybeCompile(
   { path, shim, commit }: { path: string; shim: string; commit: string },
 ): Promise<string | null> {
@@ -78,12 +78,12 @@ async function maybeCompile(
 function mustBeBuildable(): void {
   if (Deno.build.os !== "linux") {
     throw new BuildError(
-      "The executable can only be built on Linux, and for Linux. Here, run Walrus from source.",
+      "The executable can only be built on and for Linux. On this system, run Walrus from source.",
     );
   }
   if (Deno.version.deno !== DENO_PINNED) {
     throw new BuildError(
-      `The executable needs Deno ${DENO_PINNED}, and this is ${Deno.version.deno}. ` +
+      `The build requires Deno ${DENO_PINNED}, but found ${Deno.version.deno}. ` +
         `Run: npx -y deno@${DENO_PINNED} task compile`,
     );
   }

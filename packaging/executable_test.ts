@@ -10,15 +10,15 @@ import { existsSync } from "node:fs";
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
 const STARTS_AT_ONCE = 4;
-/** A home directory where nobody can write, not even root. */
+/** A home directory that is not writable, even for root. */
 const READ_ONLY_HOME = "/proc/self";
 
-/** Why the executable can't be built here; `null`: it can. */
+/** The reason why the executable can't be built on this host, or `null`. */
 const missing = Deno.build.os === "linux" ? await whyNoShim() : "the executable is for Linux";
 const built = missing === null
   ? buildExecutable({ output: await Deno.makeTempFile({ prefix: "walrus-exe-" }) })
   : null;
-/** Another one, which is built at the same time. */
+/** A second build, which runs concurrently. */
 const uncompressed = missing === null
   ? buildExecutable({
     output: await Deno.makeTempFile({ prefix: "walrus-exe-" }),
@@ -26,7 +26,7 @@ const uncompressed = missing === null
     codec: "stored",
   })
   : null;
-// Each test reports a failed build. Without this, it would end the test run.
+// Each test reports a failed build. Without this handler, the rejection would abort the test run.
 for (const build of [built, uncompressed]) build?.catch(() => {});
 
 async function whyNoShim(): Promise<string | null> {
@@ -36,9 +36,9 @@ async function whyNoShim(): Promise<string | null> {
 
 interface Place {
   executable: string;
-  /** The cache folder, which is empty at first. */
+  /** The cache directory, which is initially empty. */
   cache: string;
-  /** The whole environment of the test's processes. */
+  /** The complete environment of the test's processes. */
   env: Record<string, string>;
   folder: string;
 }
@@ -90,7 +90,7 @@ function names(folder: string): string[] {
   return [...Deno.readDirSync(folder)].map((entry) => entry.name).sort();
 }
 
-/** Returns the only folder in a cache. */
+/** Returns the only directory in a cache. */
 function unpackedFolder(cache: string): string {
   const folders = names(`${cache}/walrus`);
   assert.equal(folders.length, 1, folders.join(" "));
@@ -98,7 +98,7 @@ function unpackedFolder(cache: string): string {
   return `${cache}/walrus/${folders[0]}`;
 }
 
-/** A running node. `end` resolves when it has ended. */
+/** A running node. `end` resolves when it exits. */
 interface RunningNode {
   child: Deno.ChildProcess;
   lines: string[];
@@ -164,7 +164,10 @@ executableTest("The executable prints its version without any other files", asyn
   const version = await mustSayVersion(place.executable, place.env);
   assert.match(version, /^commit {3}([0-9a-f]{12}(\+changes)?|unknown)$/m);
   assert.match(version, /^backend {2}(io_uring|file \(io_uring .*)$/m);
-  assert.match(version, form === "launcher" ? /^built .*a launcher/m : /^built .*deno compile$/m);
+  assert.match(
+    version,
+    form === "launcher" ? /^built .*self-extracting launcher/m : /^built .*deno compile$/m,
+  );
   const short = await run(place.executable, { args: ["--version"], env: place.env });
   assert.deepEqual(short, { code: 0, out: `walrus ${VERSION}\n`, error: "" });
 });
@@ -173,12 +176,12 @@ executableTest("The executable returns the program's exit codes", async ({ execu
   const wrong = await run(executable, { args: ["serv"], env });
   assert.deepEqual([wrong.code, wrong.out], [2, ""]);
   assert.match(wrong.error, /^walrus: unknown command 'serv'.*Did you mean serve/);
-  // A flag of the runtime has no effect: all arguments belong to the program.
+  // Runtime flags have no effect, because all arguments go to the program.
   const flag = await run(executable, { args: ["--allow-net", "version"], env });
   assert.equal(flag.code, 2, flag.error);
 });
 
-executableTest("The executable compacts a topic on a thread of its own", async (place) => {
+executableTest("The executable compacts a topic on a worker thread", async (place) => {
   const [raft, client] = findFreePorts(2);
   const env = { ...place.env, WALRUS_MAX_SEGMENT_ENTRIES: "2" };
   const node = await startNode({ ...place, env }, [
@@ -214,7 +217,7 @@ executableTest("The executable compacts a topic on a thread of its own", async (
   }
 });
 
-executableTest("The executable signs requests to S3 with keys from AWS' library", async (place) => {
+executableTest("The executable signs S3 requests with AWS SDK credentials", async (place) => {
   const signed = Promise.withResolvers<string | null>();
   await using s3 = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
     signed.resolve(request.headers.get("authorization"));
@@ -276,7 +279,7 @@ executableTest("The executable keeps an acknowledged message after kill -9", asy
 });
 
 executableTest(
-  "The executable's serve --dev has the web console, and leaves nothing behind",
+  "The executable's serve --dev serves the web console, and leaves no files behind",
   async (place) => {
     const temporary = `${place.folder}/tmp`;
     await Deno.mkdir(temporary);
@@ -295,10 +298,10 @@ executableTest(
   },
 );
 
-/** Runs a test with the launcher, even if `deno compile` makes the executable here. */
+/** Runs a test with the launcher, even if `deno compile` is available on this host. */
 function launcherTest(name: string, test: (place: Place) => Promise<void>): void {
   executableTest(name, async (place) => {
-    // Other machines build the launcher by default, so it is always tested.
+    // Other hosts build the launcher by default, so it is always tested.
     const { form, path } = await built!;
     const output = `${place.folder}/walrus`;
     if (form === "launcher") await Deno.copyFile(path, output);
@@ -307,7 +310,7 @@ function launcherTest(name: string, test: (place: Place) => Promise<void>): void
   });
 }
 
-launcherTest("The launcher can be started several times at once", async (place) => {
+launcherTest("The launcher supports concurrent first starts", async (place) => {
   const versions = await Promise.all(
     Array.from(
       { length: STARTS_AT_ONCE },
@@ -315,10 +318,10 @@ launcherTest("The launcher can be started several times at once", async (place) 
     ),
   );
   assert.equal(new Set(versions).size, 1);
-  unpackedFolder(place.cache); // There is one folder, and no leftovers.
+  unpackedFolder(place.cache); // There is one directory, and no leftovers.
 });
 
-launcherTest("The launcher repairs a damaged cache folder", async (place) => {
+launcherTest("The launcher repairs a corrupt cache directory", async (place) => {
   await mustSayVersion(place.executable, place.env);
   const folder = unpackedFolder(place.cache);
   const damages: [string, () => Promise<void>][] = [
@@ -349,7 +352,7 @@ launcherTest("The launcher repairs a damaged cache folder", async (place) => {
 });
 
 launcherTest(
-  "The launcher keeps folders of other versions, and removes old leftovers",
+  "The launcher keeps the directories of other versions, and removes old leftovers",
   async (place) => {
     const folder = `${place.cache}/walrus`;
     const old = new Date(Date.now() - 31 * 24 * 3600 * 1000);
@@ -373,7 +376,7 @@ launcherTest(
   },
 );
 
-launcherTest("The launcher uses no folder where other users can write", async (place) => {
+launcherTest("The launcher skips directories that other users can write to", async (place) => {
   const home = `${place.folder}/home`;
   await Deno.mkdir(`${place.cache}/walrus`);
   await Deno.chmod(`${place.cache}/walrus`, 0o777);
@@ -399,7 +402,7 @@ launcherTest("The launcher starts if it can't write to the home directory", asyn
   }
 });
 
-launcherTest("The launcher keeps a signal that comes before the node listens", async (place) => {
+launcherTest("The launcher defers a signal until the node installs its handlers", async (place) => {
   await mustSayVersion(place.executable, place.env);
   const [raft, client, nobody] = findFreePorts(3).map(String);
   const flags = ["--node-id", "2", "--data-dir", `${place.folder}/data`, "--raft-port", raft!];
@@ -420,30 +423,30 @@ launcherTest("The launcher keeps a signal that comes before the node listens", a
   assert.deepEqual({ code, signal }, { code: 0, signal: null });
 });
 
-/** Whether the launcher has executed the runtime, which listens for signals some tenths of a second later. */
+/** Whether the launcher has executed the runtime, which installs signal handlers a few hundred milliseconds later. */
 function isRuntime(pid: number): boolean {
   return Deno.readTextFileSync(`/proc/${pid}/cmdline`).includes("--cached-only");
 }
 
-launcherTest("The launcher reports that its file was cut off", async ({ executable, env }) => {
+launcherTest("The launcher reports a truncated executable", async ({ executable, env }) => {
   const { size } = await Deno.stat(executable);
   await Deno.truncate(executable, size - 1000);
   const said = await run(executable, { args: ["version"], env });
   assert.deepEqual([said.code, said.out], [1, ""]);
   assert.match(
     said.error,
-    /^walrus: The executable was cut off or changed\. Download it again\.\n$/,
+    /^walrus: The executable is truncated or modified\. Download it again\.\n$/,
   );
 });
 
-launcherTest("The launcher detects damage in its payload", async ({ executable, env, cache }) => {
+launcherTest("The launcher detects a corrupt payload", async ({ executable, env, cache }) => {
   const file = await Deno.open(executable, { read: true, write: true });
   await file.seek(20_000_000, Deno.SeekMode.Start);
   await file.write(new Uint8Array(1000));
   file.close();
   const { code, error } = await run(executable, { args: ["version"], env });
   assert.equal(code, 1);
-  assert.equal(error, "walrus: The executable is damaged. Download it again.\n");
+  assert.equal(error, "walrus: The executable is corrupt. Download it again.\n");
   assert.deepEqual(names(`${cache}/walrus`), []);
 });
 

@@ -1,5 +1,5 @@
 /**
- * Builds the executable from a launcher in C, followed by the runtime, the program and the io_uring shim.
+ * Builds the self-extracting executable: a C launcher, followed by the runtime, the program and the io_uring shim.
  *
  * @module
  */
@@ -20,20 +20,20 @@ export interface LauncherInput {
   program: readonly ProgramFile[];
   /** Path of the io_uring shim. */
   shim: string;
-  /** Text of the notice. */
+  /** Contents of the NOTICE file. */
   notice: string;
   version: string;
   /** Default: `zstd` if its library is installed. */
   codec?: Codec;
 }
 
-/** Writes the executable to `output`. Returns the codec, and `why` if the payload is not compressed. */
+/** Writes the executable to `output`. Returns the codec, and a `reason` if the payload is not compressed. */
 export async function buildLauncherForm(
   input: LauncherInput,
   output: string,
-): Promise<{ codec: Codec; why: string | null }> {
-  const { launcher, codec, why } = await compileLauncher(input.codec ?? "zstd");
-  // launcher/launcher.c has the same names.
+): Promise<{ codec: Codec; reason: string | null }> {
+  const { launcher, codec, reason } = await compileLauncher(input.codec ?? "zstd");
+  // These names must match launcher/launcher.c.
   const members: Member[] = [
     { name: "walrus", bytes: await Deno.readFile(Deno.execPath()), mode: MODE_EXECUTABLE },
     { name: "walrus_shim.so", bytes: await Deno.readFile(input.shim), mode: MODE_READABLE },
@@ -51,20 +51,22 @@ export async function buildLauncherForm(
   await Deno.writeFile(temporary, payload, { append: true });
   await Deno.chmod(temporary, 0o755);
   await Deno.rename(temporary, output);
-  return { codec, why };
+  return { codec, reason };
 }
 
 async function compileLauncher(
-  wanted: Codec,
-): Promise<{ launcher: Uint8Array; codec: Codec; why: string | null }> {
-  if (wanted === "stored") return { launcher: await cc([]), codec: "stored", why: "as requested" };
+  requested: Codec,
+): Promise<{ launcher: Uint8Array; codec: Codec; reason: string | null }> {
+  if (requested === "stored") {
+    return { launcher: await cc([]), codec: "stored", reason: "as requested" };
+  }
   try {
     const flags = ["-DWALRUS_ZSTD"];
-    return { launcher: await cc(flags, ["-l:libzstd.a"]), codec: "zstd", why: null };
+    return { launcher: await cc(flags, ["-l:libzstd.a"]), codec: "zstd", reason: null };
   } catch (error) {
     if (!(error instanceof BuildError) || !/zstd/.test(error.message)) throw error;
-    const why = "zstd's library is not installed (Debian: apt-get install libzstd-dev)";
-    return { launcher: await cc([]), codec: "stored", why };
+    const reason = "libzstd is not installed (Debian: apt-get install libzstd-dev)";
+    return { launcher: await cc([]), codec: "stored", reason };
   }
 }
 
@@ -80,7 +82,7 @@ async function cc(flags: string[], libraries: string[] = []): Promise<Uint8Array
   if (!compiled.success) {
     const line = compiled.stderr.split("\n").find((line) => /error|cannot|no cc/.test(line));
     throw new BuildError(
-      `The launcher can't be compiled: ${line?.trim() ?? firstLine(compiled.stderr)}`,
+      `Failed to compile the launcher: ${line?.trim() ?? firstLine(compiled.stderr)}`,
     );
   }
   return await Deno.readFile(output);

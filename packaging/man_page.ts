@@ -1,5 +1,5 @@
 /**
- * Makes the manual page from the help of all commands.
+ * Generates the man page from the help text of all commands.
  *
  * @module
  */
@@ -16,39 +16,39 @@ Walrus is a distributed log. Producers append messages to topics, and consumers 
 through any node of the cluster. A message is acknowledged when a majority of its replicas have it on disk.
 
 walrus serve runs a node, and several nodes form a cluster. walrus cli sends commands to a cluster. To try
-both on one machine, run "walrus serve --dev" in one terminal and "walrus cli" in another one.
+both on one machine, run "walrus serve --dev" in one terminal and "walrus cli" in another.
 
-Kafka's clients and HTTP use the same port, 8080. Open it in a browser for the web console.`;
+Kafka clients and HTTP share one port, 8080. Open it in a browser for the web console.`;
 
 const EXIT_STATUS: readonly (readonly [string, string])[] = [
-  ["0", "Done."],
+  ["0", "Success."],
   [
     "1",
-    "The node, the connection or the disk reported an error. Standard error has one line about it.",
+    "Node, connection or disk error. A one-line message is printed to standard error.",
   ],
-  ["2", "The command line is wrong. Nothing was done."],
-  ["3", "There is nothing to read now."],
-  ["4", "The answer was lost: the command may have taken effect or not."],
+  ["2", "Usage error. The command was not run."],
+  ["3", "No messages are available."],
+  ["4", "Outcome unknown: the response was lost, so the command may or may not have taken effect."],
 ];
 
 const FILES: readonly (readonly [string, string])[] = [
-  ["./data", "The node's data directory, if there is no --data-dir."],
+  ["./data", "The default data directory of a node."],
   [
     "owner.token, owner.sock in the data directory",
-    "The token gives full access at this node: walrus cli --data-dir sends it to the socket. Each start writes another one.",
+    "The token grants superuser access to this node. walrus cli --data-dir sends it to the socket. Each start generates a new token.",
   ],
   [
     "$XDG_CACHE_HOME/walrus, ~/.cache/walrus, /var/tmp/walrus-UID, /tmp/walrus-UID",
-    "At its first start, the executable unpacks itself into the first of these folders that it can use. " +
-    "You can delete the folder: the next start makes it again.",
+    "On its first start, the executable extracts itself into the first usable directory in this list. " +
+    "The directory is safe to delete: the next start recreates it.",
   ],
   [
     "$XDG_STATE_HOME/walrus/history, ~/.local/state/walrus/history",
-    "Lines typed at the prompt of walrus cli.",
+    "Command history of the walrus cli shell.",
   ],
 ];
 
-/** Returns the program with all its commands, for shell completions and the manual page. */
+/** Returns the complete command tree, for shell completions and the man page. */
 export function programForDocuments(): Promise<Command> {
   const nothing = () => {};
   const paint = painterFor(false);
@@ -66,7 +66,7 @@ export function programForDocuments(): Promise<Command> {
   });
 }
 
-/** Returns the manual page, `walrus.1`. */
+/** Returns the man page, `walrus.1`. */
 export function manPage(program: Command): string {
   const parts = [
     `.TH WALRUS 1 "" "Walrus ${VERSION}" "User Commands"`,
@@ -100,13 +100,13 @@ function helpOf(command: Command): string {
   let text = "";
   command.configureOutput({
     writeOut: (part) => void (text += part),
-    getOutHelpWidth: () => HELP_COLUMNS, // not the width of this terminal
+    getOutHelpWidth: () => HELP_COLUMNS, // independent of the current terminal
   });
   command.outputHelp();
   return text.trim();
 }
 
-/** Escapes text for roff: lines that look like requests, hyphens, and characters that are not ASCII. */
+/** Escapes text for roff: control lines, hyphens and non-ASCII characters. */
 function escape(text: string): string {
   return text.replaceAll("\\", "\\e").replaceAll("-", "\\-").replace(/^(?=[.'])/gm, "\\&")
     .replace(/[^\p{ASCII}]/gu, (letter) => {

@@ -1,9 +1,9 @@
 /**
- * Builds Walrus for download. `compile.ts` makes the executable `dist/walrus`, and `package.ts` makes an archive with it.
+ * Builds release artifacts. `compile.ts` builds the executable `dist/walrus`, and `package.ts` builds the archive.
  *
- * The executable comes from `deno compile` if that is possible. Otherwise it is a small C program (`launcher/`) that contains
- * the runtime, the bundled program and the io_uring shim, and unpacks them at its first start. `files/` has what runs
- * and watches nodes: for systemd, Docker, Kubernetes, Prometheus and Grafana. Only tasks and tests use this part.
+ * The build prefers `deno compile`. The fallback is a small C launcher (`launcher/`) that embeds the runtime, the
+ * bundled program and the io_uring shim, and extracts them on its first start. `files/` has deployment and monitoring
+ * files for systemd, Docker, Kubernetes, Prometheus and Grafana. Only tasks and tests import this module.
  *
  * @module
  */

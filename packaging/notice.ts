@@ -1,5 +1,5 @@
 /**
- * The notice with the licences of all software that the executable contains.
+ * Generates the NOTICE file, with the licences of all software in the executable.
  *
  * @module
  */
@@ -10,21 +10,21 @@ import { BuildError, firstLine, ROOT, run } from "./tools.ts";
 const INFO_TIMEOUT_MS = 60_000;
 const LICENCE_FILE = /^licen[cs]e(\.\w+)?$/i;
 
-/** Parts that are not npm packages. The licence texts are in their repositories. */
+/** Components that are not npm packages. Their licence texts are in their repositories. */
 const OTHER_PARTS = [
   "Deno (https://github.com/denoland/deno): MIT, Copyright the Deno authors. It contains V8",
   "  (BSD-3-Clause, Copyright the V8 project authors) and many Rust crates under permissive licences.",
   "liburing (https://github.com/axboe/liburing), linked into the shim: MIT, Copyright Jens Axboe.",
   "zstd (https://github.com/facebook/zstd), linked into the launcher: BSD-3-Clause, Copyright Meta",
   "  Platforms, Inc. and affiliates.",
-  "The GNU C Library, linked into the launcher: LGPL-2.1-or-later; the launcher's source, to link it anew,",
+  "The GNU C Library, linked into the launcher: LGPL-2.1-or-later; the launcher's source, for relinking,",
   "  is in Walrus's repository (packaging/launcher).",
 ];
 
-/** Returns the notice's text. @throws {BuildError} if the packages in the bundle are unknown. */
+/** Returns the contents of NOTICE. @throws {BuildError} if the bundled packages can't be listed. */
 export async function makeNotice(): Promise<string> {
   const parts = [
-    "Walrus is under the MIT licence:",
+    "Walrus is distributed under the MIT licence:",
     (await Deno.readTextFile(`${ROOT}LICENSE`)).trim(),
     ["The executable also contains:", ...OTHER_PARTS].join("\n"),
     "and, within the program, these npm packages:",
@@ -47,10 +47,10 @@ interface InfoJson {
   modules: { kind?: string; npmPackage?: string }[];
 }
 
-/** Programs that the executable contains: Walrus, its workers, and the web console. */
+/** Entry points in the executable: Walrus, its workers, and the web console. */
 const ENTRIES = ["main.ts", ...Object.values(WORKERS).map(({ href }) => href), "console/main.tsx"];
 
-/** Returns the packages that the programs import, with all their dependencies. */
+/** Returns the packages that the entry points import, including transitive dependencies. */
 async function bundledPackages(): Promise<Package[]> {
   const { npmCache } = await denoInfo<{ npmCache: string }>([]);
   const host = await onlyFolderOf(npmCache);
@@ -75,15 +75,15 @@ async function denoInfo<T>(args: readonly string[]): Promise<T> {
     timeoutMs: INFO_TIMEOUT_MS,
   });
   if (success) return JSON.parse(stdout) as T;
-  throw new BuildError(`deno info can't list the program's imports: ${firstLine(stderr)}`);
+  throw new BuildError(`deno info failed to list the program's imports: ${firstLine(stderr)}`);
 }
 
-/** Returns the cache's folder for packages. It has one for each registry, and here that is one. */
+/** Returns the package directory in the npm cache. The cache has one per registry, and the build uses one registry. */
 async function onlyFolderOf(npmCache: string): Promise<string> {
   for await (const entry of Deno.readDir(npmCache)) {
     if (entry.isDirectory) return `${npmCache}/${entry.name}`;
   }
-  throw new BuildError(`There are no npm packages in ${npmCache}: run deno install first.`);
+  throw new BuildError(`No npm packages found in ${npmCache}: run deno install first.`);
 }
 
 async function licenceOf(folder: string): Promise<{ licence: string; text: string }> {
@@ -94,5 +94,5 @@ async function licenceOf(folder: string): Promise<{ licence: string; text: strin
   for await (const entry of Deno.readDir(folder)) {
     if (LICENCE_FILE.test(entry.name)) text = await Deno.readTextFile(`${folder}/${entry.name}`);
   }
-  return { licence: license ?? "see its text", text: text.trim() };
+  return { licence: license ?? "see the licence text", text: text.trim() };
 }

@@ -12,7 +12,7 @@ async function run(command: string, args: string[], cwd: string): Promise<string
   return text;
 }
 
-/** A program on Node that uses the package. The client works, and the engine reports that it needs Deno. */
+/** A Node program that uses the package. The client works, and the engine reports that it needs Deno. */
 const PROGRAM = `
 import { WalrusClient } from "@walrus/walrus/client";
 import { Walrus } from "@walrus/walrus";
@@ -67,7 +67,7 @@ async function packAndRun(): Promise<void> {
     const output = await run("node", ["program.mjs", node.address], folder);
     const [client, engine, http, message] = output.split("\n");
     assert.match(client!, /^ConnectError: Can't connect to 127\.0\.0\.1:1/);
-    assert.match(engine!, /^Error: Walrus\.open\(\) needs Deno/);
+    assert.match(engine!, /^Error: Walrus\.open\(\) requires Deno/);
     assert.equal(http, "orders");
     assert.equal(message, "3 apples");
   });

@@ -1,10 +1,11 @@
 /**
- * `deno task package`: makes an archive with the executable, its documents and its service files, and a file with the
- * archive's SHA-256.
+ * `deno task package`: builds the release archive (executable, documentation and deployment files) and its SHA-256
+ * checksum file.
  *
  * @module
  */
 
+import { cp } from "node:fs/promises";
 import { completionsFor } from "../cli/completions.ts";
 import { VERSION } from "../cli/version.ts";
 import { buildExecutable } from "./executable.ts";
@@ -14,28 +15,20 @@ import { BuildError, DIST, firstLine, megabytes, ROOT, run } from "./tools.ts";
 import { print } from "../world/real/mod.ts";
 
 const TAR_TIMEOUT_MS = 120_000;
+/** Files and directories of the repository that the archive includes as documentation. */
+const DOCUMENTS = ["LICENSE", "README.md", "CHANGELOG.md", "docs", "spec/README.md"];
 
-/** Builds the executable and the archive. Returns the archive's path. @throws {BuildError} that says what is missing. */
+/** Builds the executable and the archive. Returns its path. @throws {BuildError} if a prerequisite is missing. */
 export async function makePackage(): Promise<string> {
-  const { path, remarks } = await buildExecutable();
-  for (const remark of remarks) print(remark);
+  const { path, warnings } = await buildExecutable();
+  for (const warning of warnings) print(warning);
   const name = `walrus-${VERSION}-${Deno.build.os}-${Deno.build.arch}`;
   const folder = `${DIST}/${name}`;
   await Deno.remove(folder, { recursive: true }).catch(() => {});
-  for (const part of ["completions", "spec"]) {
-    await Deno.mkdir(`${folder}/${part}`, { recursive: true });
-  }
+  await Deno.mkdir(`${folder}/completions`, { recursive: true });
 
   await Deno.copyFile(path, `${folder}/walrus`);
-  for (const file of ["LICENSE", "README.md", "CHANGELOG.md"]) {
-    await Deno.copyFile(`${ROOT}${file}`, `${folder}/${file}`);
-  }
-  // All of them, and in a folder of the same name: so their links work.
-  for await (const { name: file } of Deno.readDir(`${ROOT}spec`)) {
-    if (/\.(md|svg)$/.test(file)) {
-      await Deno.copyFile(`${ROOT}spec/${file}`, `${folder}/spec/${file}`);
-    }
-  }
+  await copyDocuments(folder);
   for await (const { name: file } of Deno.readDir(`${ROOT}packaging/files`)) {
     await Deno.copyFile(`${ROOT}packaging/files/${file}`, `${folder}/${file}`);
   }
@@ -47,7 +40,14 @@ export async function makePackage(): Promise<string> {
   return await archive(name);
 }
 
-/** Makes the archive. The same files always make the same archive. */
+/** Copies the documentation into `folder`. Each file keeps its path, so that relative links work. */
+export async function copyDocuments(folder: string): Promise<void> {
+  for (const path of DOCUMENTS) {
+    await cp(`${ROOT}${path}`, `${folder}/${path}`, { recursive: true });
+  }
+}
+
+/** Creates the archive. It is reproducible: the same files always yield the same bytes. */
 async function archive(name: string): Promise<string> {
   const file = `${name}.tar.gz`;
   const made = await run("tar", {
@@ -78,7 +78,7 @@ async function main(): Promise<number> {
   try {
     const path = await makePackage();
     const { size } = await Deno.stat(path);
-    print(`Made ${path} (${megabytes(size)}) and its .sha256 file.`);
+    print(`Built ${path} (${megabytes(size)}) and its .sha256 file.`);
     return 0;
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;

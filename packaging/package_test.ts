@@ -10,6 +10,7 @@ import { membersOf } from "../server/common/mod.ts";
 import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
 import { makeNotice } from "./notice.ts";
+import { copyDocuments } from "./package.ts";
 
 async function textOf(file: string): Promise<string> {
   return await Deno.readTextFile(new URL(`files/${file}`, import.meta.url));
@@ -46,7 +47,7 @@ Deno.test("compose.yaml starts three nodes of one cluster", async () => {
   }
 });
 
-/** The parts of a StatefulSet that the test looks at. */
+/** The fields of a StatefulSet that the test checks. */
 interface StatefulSet {
   spec: {
     replicas: number;
@@ -63,7 +64,7 @@ interface Container {
   volumeMounts: { mountPath: string }[];
 }
 
-/** The environment that Kubernetes gives a pod. */
+/** Returns the environment that Kubernetes sets for a pod. */
 function environmentOf({ env }: Container, fields: Record<string, string>): Map<string, string> {
   const all = new Map<string, string>();
   for (const { name, value = "", valueFrom } of env) {
@@ -141,6 +142,20 @@ Deno.test("manPage() has every command and flag, and escapes lines that look lik
   assert.match(page, /^\p{ASCII}+$/u);
   const requests = page.split("\n").filter((line) => /^[.']/.test(line));
   for (const line of requests) assert.match(line, /^\.(TH|SH|SS|B|I|TP|nf|fi)\b/);
+});
+
+Deno.test("copyDocuments() copies docs/ recursively, and only the README of spec/", async () => {
+  const folder = await Deno.makeTempDir({ prefix: "walrus-package-" });
+  try {
+    await copyDocuments(folder);
+    for (const path of ["LICENSE", "README.md", "docs/operating/install.md"]) {
+      assert.ok((await Deno.stat(`${folder}/${path}`)).isFile, path);
+    }
+    const spec = await Array.fromAsync(Deno.readDir(`${folder}/spec`), ({ name }) => name);
+    assert.deepEqual(spec, ["README.md"]);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
 });
 
 Deno.test("NOTICE has the licences of the packages that only a worker uses", async () => {

@@ -1,6 +1,6 @@
 /**
- * Writes the payload: the files that follow the launcher's own code in the executable. `launcher/payload.h` has the layout,
- * and the launcher reads it.
+ * Encodes the payload: the files that are appended to the launcher in the executable. `launcher/payload.h` documents
+ * the layout.
  *
  * @module
  */
@@ -15,17 +15,17 @@ const MEMBER_BYTES = 64;
 const TRAILER_BYTES = 96;
 const FOLDER_NAME_AT = 32;
 const FOLDER_NAME_BYTES = 64;
-/** `launcher/payload.h`: MEMBERS_MAX. */
+/** Must match MEMBERS_MAX in `launcher/payload.h`. */
 const MEMBERS_MAX = 128;
 const HASH_CHARACTERS = 16;
-/** Higher levels take minutes longer, and save only a tenth. */
+/** Higher levels take minutes longer, and save only 10%. */
 const ZSTD_LEVEL = 3;
 
 const CODECS = { stored: 0, zstd: 1 } as const;
-/** How the files' bytes are stored. */
+/** Compression codec of the payload. */
 export type Codec = keyof typeof CODECS;
 
-/** One file of the cache folder. */
+/** A file in the payload. */
 export interface Member {
   name: string;
   bytes: Uint8Array;
@@ -40,7 +40,7 @@ export function encodePayload(
   const { codec, launcherLength, version } = options;
   assert(
     members.length > 0 && members.length <= MEMBERS_MAX,
-    `a payload has 1 to ${MEMBERS_MAX} members`,
+    `a payload must have 1 to ${MEMBERS_MAX} members`,
   );
   const table = encodeTable(members);
   const bytes = concatBytes(members.map((member) => member.bytes));
@@ -49,13 +49,13 @@ export function encodePayload(
   const trailer = new Uint8Array(TRAILER_BYTES);
   const view = new DataView(trailer.buffer);
   const hash = createHash("sha256").update(table).update(bytes).digest("hex");
-  putText(trailer, { at: 0, text: MAGIC, room: MAGIC.length });
+  putText(trailer, { at: 0, text: MAGIC, capacity: MAGIC.length });
   view.setBigUint64(8, asBigU64(BigInt(launcherLength)), true);
   view.setBigUint64(16, asBigU64(BigInt(stream.length)), true);
   view.setUint32(24, asU32(CODECS[codec]), true);
   view.setUint32(28, asU32(members.length), true);
   const folder = `${version}-${hash.slice(0, HASH_CHARACTERS)}`;
-  putText(trailer, { at: FOLDER_NAME_AT, text: folder, room: FOLDER_NAME_BYTES - 1 });
+  putText(trailer, { at: FOLDER_NAME_AT, text: folder, capacity: FOLDER_NAME_BYTES - 1 });
   return concatBytes([stream, table, trailer]);
 }
 
@@ -64,8 +64,8 @@ function encodeTable(members: readonly Member[]): Uint8Array {
   const view = new DataView(table.buffer);
   members.forEach(({ name, bytes, mode }, i) => {
     const at = i * MEMBER_BYTES;
-    assert(bytes.length > 0, "a member has bytes: the launcher goes from one to the next by them");
-    putText(table, { at, text: name, room: NAME_BYTES - 1 });
+    assert(bytes.length > 0, "the launcher does not support empty members");
+    putText(table, { at, text: name, capacity: NAME_BYTES - 1 });
     view.setBigUint64(at + NAME_BYTES, asBigU64(BigInt(bytes.length)), true);
     view.setUint32(at + NAME_BYTES + 8, asU32(mode), true);
   });
@@ -81,8 +81,11 @@ function compress(bytes: Uint8Array): Uint8Array {
   });
 }
 
-function putText(target: Uint8Array, options: { at: number; text: string; room: number }): void {
+function putText(
+  target: Uint8Array,
+  options: { at: number; text: string; capacity: number },
+): void {
   const bytes = new TextEncoder().encode(options.text);
-  assert(bytes.length <= options.room, `"${options.text}" fits into its field`);
+  assert(bytes.length <= options.capacity, `"${options.text}" exceeds the size of its field`);
   target.set(bytes, options.at);
 }

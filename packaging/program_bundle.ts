@@ -1,5 +1,5 @@
 /**
- * Bundles the program into one JavaScript file.
+ * Bundles the program into self-contained JavaScript files.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { loadConsole } from "../console/mod.ts";
 import { BuildError, DIST, firstLine, run } from "./tools.ts";
 
 const BUNDLE_TIMEOUT_MS = 120_000;
-/** In the folder of the build. */
+/** File in the build directory that holds the console's assets. */
 const CONSOLE = "console.json";
 const WORKER_NAMES = Object.keys(WORKERS) as readonly WorkerName[];
 
@@ -21,11 +21,11 @@ export interface ProgramFile {
 }
 
 /**
- * Bundles the program. The first file starts it, and loads the others when a command needs them: `walrus cli --help` doesn't
- * read the server.
+ * Bundles the program. The first file is the entry point, and loads the others on demand, so `walrus cli --help`
+ * doesn't load the server.
  *
- * @param build How the executable is built, for `walrus version`.
- * @param options `shimBeside`: the program loads the io_uring shim from this file, in its own folder.
+ * @param build Build information for `walrus version`.
+ * @param options `shimBeside` is the file name of the io_uring shim in the program's directory.
  */
 export async function bundleProgram(
   build: BuildInfo,
@@ -48,17 +48,17 @@ async function bundle(args: readonly string[]): Promise<void> {
     timeoutMs: BUNDLE_TIMEOUT_MS,
   });
   if (!bundled.success) {
-    throw new BuildError(`The program can't be bundled: ${firstLine(bundled.stderr)}`);
+    throw new BuildError(`Failed to bundle the program: ${firstLine(bundled.stderr)}`);
   }
 }
 
-/** Writes a worker as a text, so that it can be in the bundle. */
+/** Writes a worker's bundled source as a JSON string, so that the main bundle can embed it. */
 async function writeWorker(folder: string, name: WorkerName): Promise<void> {
   await bundle(["-o", `${folder}/worker.js`, WORKERS[name].href]);
   // CommonJS packages need `require` for Node's modules. It can't be created for a worker's `blob:` URL.
   const text = withoutPaths(await Deno.readTextFile(`${folder}/worker.js`))
     .replace("createRequire(import.meta.url)", 'createRequire("/")');
-  mustBeWhole(text);
+  mustBeSelfContained(text);
   await Deno.writeTextFile(`${folder}/${name}.json`, JSON.stringify({ text }));
 }
 
@@ -97,7 +97,7 @@ function entryText(build: BuildInfo, shimBeside: string | undefined): string {
   return lines.map((line) => `${line}\n`).join("");
 }
 
-/** Writes the files of the web console as texts, so that they can be in the bundle. */
+/** Writes the console's files as Base64 strings, so that the bundle can embed them. */
 async function writeConsole(path: string): Promise<void> {
   const files = Object.entries(await loadConsole());
   const texts = Object.fromEntries(files.map(([name, bytes]) => [name, bytes.toBase64()]));
@@ -105,8 +105,8 @@ async function writeConsole(path: string): Promise<void> {
 }
 
 /**
- * Reads the files that the bundler has written. In their names it puts hashes, and into comments paths of this machine. They
- * get other ones, so that the same source makes the same program everywhere.
+ * Reads the bundler's output. The bundler puts hashes into file names and local paths into comments. Both are
+ * normalized here, so that the build is reproducible.
  */
 async function readProgram(folder: string): Promise<ProgramFile[]> {
   const names = new Map([["walrus.js", "walrus.js"]]);
@@ -120,21 +120,21 @@ async function readProgram(folder: string): Promise<ProgramFile[]> {
           return `${start}"./${names.get(next)}"`;
         },
       );
-    mustBeWhole(text);
+    mustBeSelfContained(text);
     files.push({ name, text });
   }
   return files;
 }
 
-/** Checks that the program loads no file that isn't part of it: the executable has none. @throws {BuildError} */
-function mustBeWhole(text: string): void {
-  const code = text.replaceAll(/^\s*\*.*$/gm, ""); // without the examples in comments
+/** Checks that the bundle loads no external file, since the executable has none. @throws {BuildError} */
+function mustBeSelfContained(text: string): void {
+  const code = text.replaceAll(/^\s*\*.*$/gm, ""); // ignore examples in comments
   const inside = String.raw`(?:node:|\.\/part\d+\.js")`;
   const outside = new RegExp(
     String
       .raw`\bimport\(\s*["'](?!${inside})[^"']+["']|\bnew Worker\((?!address\b)|\bfrom "(?!${inside})[./]|\b__require\("(?!node:)[^"]+"`,
   ).exec(code);
   if (outside !== null) {
-    throw new BuildError(`The bundle is not complete, it loads another file: ${outside[0]}`);
+    throw new BuildError(`The bundle is incomplete. It loads an external file: ${outside[0]}`);
   }
 }

@@ -1,32 +1,32 @@
 /**
- * What all steps of the build use: paths, errors, and running other programs.
+ * Shared build utilities: paths, errors and subprocesses.
  *
  * @module
  */
 
 import { fileURLToPath } from "node:url";
 
-/** The version of Deno that builds the executable and is part of it. */
+/** The Deno version that builds the executable and is embedded in it. */
 export const DENO_PINNED = "2.9.6";
 
-/** Path of the repository, with a slash at the end. */
+/** Path of the repository, with a trailing slash. */
 export const ROOT: string = fileURLToPath(new URL("..", import.meta.url));
-/** Folder for all results of the build. */
+/** Output directory of the build. */
 export const DIST: string = `${ROOT}dist`;
 
-/** The build is not possible. The message says what is missing. */
+/** A build failure. The message identifies the missing prerequisite. */
 export class BuildError extends Error {
   override readonly name = "BuildError";
 }
 
-/** The result of a program. */
+/** The result of a subprocess. */
 export interface RunResult {
   success: boolean;
   stdout: string;
   stderr: string;
 }
 
-/** Runs a program to its end. If it is missing or takes longer than `timeoutMs`, `success` is false. */
+/** Runs a program to completion. `success` is false if the program is missing or exceeds `timeoutMs`. */
 export async function run(
   command: string,
   options: { args: string[]; timeoutMs: number; env?: Record<string, string> },
@@ -49,7 +49,7 @@ export async function run(
   }
 }
 
-/** Returns a size as text: `41.2 MB`. */
+/** Formats a size in megabytes: `41.2 MB`. */
 export function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type LogLevel, silentLogger } from "../world/mod.ts";
 import { seedsFrom, withinTime } from "../tests/helpers/world/mod.ts";
-import { PoweredGroup } from "../tests/helpers/raft/mod.ts";
+import { DiskBackedGroup } from "../tests/helpers/raft/mod.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const WAIT = { timeoutMs: 3000 };
@@ -16,7 +16,7 @@ class Client {
   #next = 0;
   #stopped = false;
 
-  constructor(private readonly group: PoweredGroup) {
+  constructor(private readonly group: DiskBackedGroup) {
     this.#go();
   }
 
@@ -53,7 +53,7 @@ class Client {
   }
 }
 
-async function agreeAtEnd(group: PoweredGroup, client: Client): Promise<void> {
+async function agreeAtEnd(group: DiskBackedGroup, client: Client): Promise<void> {
   client.stop();
   assert.equal(client.staleReads, 0);
   for (const { id, node } of group.members) if (node === null) await group.powerOn(id);
@@ -78,7 +78,7 @@ async function agreeAtEnd(group: PoweredGroup, client: Client): Promise<void> {
 Deno.test("RaftNode on the real store preserves acknowledged commands across power losses", async () => {
   const budget = { what: "Raft groups with power losses", atLeast: 2, seconds: 4 };
   for (const seed of withinTime(seedsFrom(0), budget)) {
-    const group = new PoweredGroup(seed, { snapshotEntries: 40, limits: { retainEntries: 10 } });
+    const group = new DiskBackedGroup(seed, { snapshotEntries: 40, limits: { retainEntries: 10 } });
     await group.start();
     const client = new Client(group);
     for (let round = 0; round < 25; round++) {
@@ -98,7 +98,7 @@ Deno.test("RaftNode on the real store preserves acknowledged commands across pow
 });
 
 Deno.test("RaftNode on the real store stops after a failed sync, and the other nodes continue", async () => {
-  const group = new PoweredGroup("sync");
+  const group = new DiskBackedGroup("sync");
   await group.start();
   const client = new Client(group);
   const old = group.leader()!;
@@ -112,7 +112,7 @@ Deno.test("RaftNode on the real store stops after a failed sync, and the other n
 Deno.test("RaftNode on the real store waits while its disk is full, then continues", async () => {
   const warnings: string[] = [];
   const logger = { ...silentLogger, log: (_: LogLevel, message: string) => warnings.push(message) };
-  const group = new PoweredGroup("full", { logger });
+  const group = new DiskBackedGroup("full", { logger });
   await group.start();
   const client = new Client(group);
   const follower = group.members.find(({ id }) => id !== group.leader()!.id)!;
@@ -127,7 +127,7 @@ Deno.test("RaftNode on the real store waits while its disk is full, then continu
 });
 
 Deno.test("RaftNode stops if its disk was rolled back, and the other nodes continue", async () => {
-  const group = new PoweredGroup("went back");
+  const group = new DiskBackedGroup("went back");
   const { clock } = group;
   await group.start();
   const first = group.members[0]!.node!;

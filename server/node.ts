@@ -201,7 +201,7 @@ class RunningNode implements Node {
       passwords: this.#passwords,
       localToken: config.localToken,
       isProxy: config.isProxy,
-      wrong: this.#loginThrottle,
+      loginThrottle: this.#loginThrottle,
       random: world.random,
     });
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);

@@ -194,14 +194,14 @@ export class Services {
       isAlone: () => raft.isAlone,
       readIndex: () => raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS }),
     });
-    const room = new DiskSpace({ ...base, availability });
+    const diskSpace = new DiskSpace({ ...base, availability });
     const bucket = bucketCode && openBucket(base, { code: bucketCode, world });
     const { manifests, storedLogs } = bucket?.reads ?? {};
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
     const replicas = new Replicas({
       ...readOnly,
       fences,
-      room,
+      diskSpace,
       storedLogs,
       others: calls,
       copyBytesMax: memory.bytesOf("copies"),
@@ -217,7 +217,7 @@ export class Services {
       producerBudget,
       leases,
       leadershipChecks,
-      room,
+      diskSpace,
       limits: {
         entries: config.maxSegmentEntries,
         textEntries: config.maxTextSegmentEntries,
@@ -232,7 +232,7 @@ export class Services {
       isClusterDiskFull: (replicas) => liveness.isClusterDiskFull(replicas),
       sourceOf: (partition) => new CursorSource(routes, partition),
       onReadable: (partition, end, lastStableOffset) => {
-        watermarkWatcher.grown(partition, end, lastStableOffset);
+        watermarkWatcher.onNewData(partition, end, lastStableOffset);
         queues.leader.onNewData(partition);
       },
       onSealing: (partition) => queues.leader.handOver(partition),

@@ -1,30 +1,31 @@
 ------------------------------ MODULE QueueLog ------------------------------
 (***************************************************************************)
-(* How the state of a partition's queues is stored (record_chain.ts).      *)
-(* Queue.tla assumes that each record yields the whole state, and that a   *)
-(* list in use stays readable. This model checks both for snapshots,       *)
-(* change records, refused appends, rollovers, failovers and compaction.   *)
+(* Persistence of a partition's queue state (record_chain.ts in            *)
+(* server/features/queues/). Queue.tla assumes that each state record      *)
+(* yields the complete state, and that a delay list in use stays readable. *)
+(* This module checks both assumptions for snapshots, change records,      *)
+(* rejected appends, rollovers, failovers and compaction.                  *)
 (*                                                                         *)
-(* The state is a value for each key, and the segment of one list. Each    *)
-(* name in Broken switches one rule off.                                   *)
+(* The state consists of a value for each key and the segment of one delay *)
+(* list. The rules listed in Broken are disabled.                          *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences
 
 CONSTANTS Keys, MaxWrites, MaxSegment, Broken
 
-Keeps(rule) == rule \notin Broken
+Rule(rule) == rule \notin Broken
 Empty == [k \in Keys |-> FALSE]
 
 VARIABLES
-  log,        \* records; `whole` is history: the state from which one was made
+  log,        \* state records; the history field `state` is the state that a record was encoded from
   committed,  \* length of the committed prefix
   segment,    \* the open segment
-  compacted,  \* the segments up to this one have lost their control records
-  memory,     \* the leader's state
-  list,       \* the segment of its list; 0: not written yet
+  compacted,  \* compaction has removed the control records of all segments up to this one
+  memory,     \* the leader's in-memory state
+  list,       \* the segment that contains the delay list; 0: not written yet
   image,      \* the state that the leader encoded last
   last,       \* the id of that record; 0: this leader has encoded none
-  writes      \* records that were encoded
+  writes      \* number of encoded records
 
 vars == <<log, committed, segment, compacted, memory, list, image, last, writes>>
 
@@ -32,35 +33,35 @@ Init ==
   /\ log = <<>> /\ committed = 0 /\ segment = 1 /\ compacted = 0
   /\ memory = Empty /\ list = 0 /\ image = Empty /\ last = 0 /\ writes = 0
 
-(* What a leader reads, if the record at this index is the last one.       *)
+(* The state that a new leader loads if the log ends at index i.           *)
 RECURSIVE Load(_)
 Load(i) ==
   IF i = 0 \/ log[i].segment <= compacted THEN Empty
   ELSE LET before == IF log[i].isSnapshot THEN Empty ELSE Load(i - 1)
-       IN [k \in Keys |-> IF k \in log[i].changed THEN log[i].whole[k] ELSE before[k]]
+       IN [k \in Keys |-> IF k \in log[i].changed THEN log[i].state[k] ELSE before[k]]
 
 Change(k) ==
   /\ memory' = [memory EXCEPT ![k] = ~@]
   /\ UNCHANGED <<log, committed, segment, compacted, list, image, last, writes>>
 
-(* The list is read, and is written again with the next record.            *)
+(* The leader reads the list in order to rewrite it with the next record.  *)
 Carry ==
   /\ list \in 1..(segment - 1) /\ list' = 0
   /\ UNCHANGED <<log, committed, segment, compacted, memory, image, last, writes>>
 
 MayContinue ==
   /\ last # 0 /\ Len(log) > 0
-  /\ Keeps("ChangeFollowsItsBase") => log[Len(log)].id = last
-  /\ Keeps("SegmentBeginsWithSnapshot") => log[Len(log)].segment = segment
+  /\ Rule("ChangeFollowsItsBase") => log[Len(log)].id = last
+  /\ Rule("SegmentStartsWithSnapshot") => log[Len(log)].segment = segment
 
-(* A full disk refuses the append, but the image has moved on.             *)
-Write(isSnapshot, isRefused) ==
+(* A full disk may reject the append, but the image advances anyway.       *)
+Write(isSnapshot, isRejected) ==
   LET before == IF isSnapshot THEN Empty ELSE image
-      record == [id |-> writes + 1, segment |-> segment, isSnapshot |-> isSnapshot, whole |-> memory,
+      record == [id |-> writes + 1, segment |-> segment, isSnapshot |-> isSnapshot, state |-> memory,
                  changed |-> {k \in Keys : memory[k] # before[k]},
                  list |-> IF list = 0 THEN segment ELSE list]
   IN /\ writes < MaxWrites /\ (isSnapshot \/ MayContinue)
-     /\ log' = IF isRefused THEN log ELSE Append(log, record)
+     /\ log' = IF isRejected THEN log ELSE Append(log, record)
      /\ image' = memory /\ last' = writes + 1 /\ writes' = writes + 1
      /\ UNCHANGED <<committed, segment, compacted, memory, list>>
 
@@ -69,8 +70,8 @@ Commit ==
   /\ list' = IF list = 0 /\ log[committed'].list = segment THEN segment ELSE list
   /\ UNCHANGED <<log, segment, compacted, memory, image, last, writes>>
 
-(* A failed write removes what isn't committed.                            *)
-TakeBack ==
+(* A failed write rolls back the uncommitted records.                      *)
+RollBack ==
   /\ committed < Len(log) /\ log' = SubSeq(log, 1, committed)
   /\ UNCHANGED <<committed, segment, compacted, memory, list, image, last, writes>>
 
@@ -78,33 +79,33 @@ Rollover ==
   /\ segment < MaxSegment /\ committed = Len(log) /\ segment' = segment + 1
   /\ UNCHANGED <<log, committed, compacted, memory, list, image, last, writes>>
 
-(* The seal keeps the committed records, and any prefix of the others.     *)
-Failover(kept) ==
+(* The seal retains the committed records and any prefix of the others.    *)
+Failover(retained) ==
   /\ segment < MaxSegment /\ segment' = segment + 1
-  /\ log' = SubSeq(log, 1, kept) /\ committed' = kept
-  /\ memory' = Load(kept) /\ list' = (IF kept = 0 THEN 0 ELSE log[kept].list)
+  /\ log' = SubSeq(log, 1, retained) /\ committed' = retained
+  /\ memory' = Load(retained) /\ list' = (IF retained = 0 THEN 0 ELSE log[retained].list)
   /\ image' = Empty /\ last' = 0
   /\ UNCHANGED <<compacted, writes>>
 
 Compact ==
   /\ committed > 0 /\ log[committed].segment > compacted + 1
-  /\ Keeps("ListsAreCarried") => log[committed].list > compacted + 1
+  /\ Rule("ListsAreCarried") => log[committed].list > compacted + 1
   /\ compacted' = compacted + 1
   /\ UNCHANGED <<log, committed, segment, memory, list, image, last, writes>>
 
 Next ==
-  \/ Carry \/ Commit \/ TakeBack \/ Rollover \/ Compact
+  \/ Carry \/ Commit \/ RollBack \/ Rollover \/ Compact
   \/ \E k \in Keys : Change(k)
-  \/ \E isSnapshot, isRefused \in BOOLEAN : Write(isSnapshot, isRefused)
-  \/ \E kept \in committed..Len(log) : Failover(kept)
+  \/ \E isSnapshot, isRejected \in BOOLEAN : Write(isSnapshot, isRejected)
+  \/ \E retained \in committed..Len(log) : Failover(retained)
 
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The records at which a seal can end.                                    *)
+(* The indexes at which a seal can end the log.                            *)
 Ends == {i \in 1..Len(log) : i >= committed}
 
-RecordYieldsWholeState == \A i \in Ends : Load(i) = log[i].whole
+RecordYieldsCompleteState == \A i \in Ends : Load(i) = log[i].state
 
 ListIsReadable == \A i \in Ends : log[i].list > compacted
 =============================================================================

@@ -1,129 +1,129 @@
 ------------------------------- MODULE Walrus -------------------------------
 (***************************************************************************)
-(* A topic of Walrus: its segments, their replicas, seals and the shared   *)
-(* cursor, with all faults that may happen (DESIGN.md, 5, 6, 10).          *)
+(* The replication protocol for one partition: segments, replicas, seals,  *)
+(* the shared cursor, and faults (docs/internals/replication.md).          *)
 (*                                                                         *)
-(* How to read it. A state is a value for each VARIABLE below. An action   *)
-(* is a formula. It says when a step may happen (its guards) and what it   *)
+(* A state assigns a value to each VARIABLE below. An action is a formula  *)
+(* that states when a step is enabled (its guards) and what the step       *)
 (* changes (x' is the value of x after the step). TLC starts from Init and *)
-(* tries every order of all steps that Next allows. The properties to      *)
-(* check are in WalrusProperties.tla. README.md maps the actions to code.  *)
+(* explores every interleaving that Next allows. The properties are in     *)
+(* WalrusProperties.tla. README.md maps the actions to the code.           *)
 (*                                                                         *)
-(* How faults are modelled. Steps have no duration. Any step may come at   *)
-(* any later time or never, so a slow node, a stopped node, a lost message *)
-(* and a cut network look the same to the others. Sent messages stay in    *)
-(* the network (streamed, acks, proposals), so a message can arrive late,  *)
-(* twice, after its sender's death, or not at all.                         *)
+(* Fault model: steps are instantaneous, and any step may be delayed       *)
+(* indefinitely. A slow node, a stopped node, a lost request and a network *)
+(* partition are therefore indistinguishable to other nodes. Requests stay *)
+(* in the network once sent (streamed, acks, proposals), so they can       *)
+(* arrive late, twice, after the sender has crashed, or never.             *)
 (***************************************************************************)
 EXTENDS Integers, Sequences, FiniteSets, TLC
 
 CONSTANTS
-  Nodes,              \* the cluster
-  ReplicationFactor,  \* nodes that hold a segment
-  \* Limits of the model, not of the product.
-  MaxSegments,        \* the last one stays open
-  MaxEntries,         \* appends in total
-  SegmentLimit,       \* entries that make a segment full
-  MaxTakes,           \* how far GETs move the shared cursor
-  TakeAtOnce,         \* how many entries one GET takes at most
-  MaxUnknown,         \* GETs that end with an unknown outcome, while their move may still be committed
-  MaxCrashes,         \* kill -9 and power losses
-  MaxWipes,           \* disks that lose all their data
-  MaxRecoverers,      \* nodes that do a failover at the same time
-  MaxGiveUps,         \* failovers that are given up although their node is alive
-  FirstLeaders,       \* nodes that may lead segment 1. One is enough, since all nodes are equal
-  \* Properties of the cluster.
-  FalseSuspicion,     \* may there be a failover while the leader is alive?
-  LeasesLag,          \* are leases checked, with a delay? FALSE: leases are ignored
-  AckBeforeSync,      \* --fsync none: a replica acknowledges records before they are durable
-  Broken              \* the rules that are switched off. {} in a correct model
+  Nodes,              \* the set of nodes in the cluster
+  ReplicationFactor,  \* number of replicas of each segment
+  \* Bounds of the model. The product has no such limits.
+  MaxSegments,        \* number of segments; the last one stays open
+  MaxMessages,        \* total number of appends
+  SegmentLimit,       \* number of messages in a full segment
+  MaxCursor,          \* highest offset to which GETs advance the shared cursor
+  MaxGetSize,         \* maximum number of messages that one GET returns
+  MaxGetTimeouts,     \* number of GETs that time out while their cursor move may still commit
+  MaxCrashes,         \* number of crashes (kill -9 or power loss)
+  MaxWipes,           \* number of disks that lose all their data
+  MaxRecoverers,      \* number of nodes that run a segment recovery concurrently
+  MaxAborts,          \* number of recoveries that are aborted although their node is alive
+  FirstLeaders,       \* possible leaders of segment 1; one suffices, since nodes are symmetric
+  \* Cluster behavior.
+  FalseSuspicion,     \* TRUE: a failover may start while the leader is alive
+  LeasesLag,          \* TRUE: leases are checked, with a delay. FALSE: leases are ignored
+  AckBeforeSync,      \* TRUE: replicas acknowledge records before they are durable (--fsync none)
+  Broken              \* the set of disabled rules; {} in a correct model
 
 Rule(name) == name \notin Broken
 
 VARIABLES
-  \* Metadata: one ordered log. Raft guarantees this, so it is not modelled. Nodes apply it with a delay.
-  meta,       \* the sequence of commands that had an effect
-  known,      \* known[n]: how many of them node n has applied
-  proposals,  \* proposed commands. Each may arrive any number of times
-  \* A node's disk. log[n][s] is n's replica of segment s. Only its first durable[n][s] records
-  \* certainly survive a crash.
+  \* Metadata is a single ordered log, which nodes apply with a delay. Raft guarantees the order and is not modeled.
+  meta,           \* the sequence of committed commands that had an effect
+  applied,        \* applied[n]: number of commands that node n has applied
+  proposals,      \* the set of proposed commands; each may arrive any number of times
+  \* Disk state. log[n][s] is n's replica of segment s. Only its first durable[n][s] records are guaranteed to survive a
+  \* crash.
   log,
   durable,
-  fence,      \* fence[n][s]: "none" or "durable" ("written" only if a rule is switched off)
-  forgot,     \* forgot[n]: n is uncertain in all segments up to this one (0: in none)
-  \* A process.
-  up,         \* up[n]: it is running
-  barrier,    \* barrier[n]: the newest segment when this process started. It may lead only later ones
-  lease,      \* lease[n]: the segments to which n believes it may append
-  writer,     \* writer[n]: the segment that n writes, and the phase of its rollover
-  recovery,   \* recovery[n]: the failover that n does, with the fence answers so far
+  fence,          \* fence[n][s]: "none" or "durable" ("written" only if a rule is disabled)
+  uncertainUpTo,  \* uncertainUpTo[n]: n is uncertain in all segments up to this one (0: in none)
+  \* Process state, which a crash loses.
+  up,             \* up[n]: whether n is running
+  barrier,        \* barrier[n]: the newest segment when n's process started; it may lead only later ones
+  lease,          \* lease[n]: the segments for which n holds a leader lease
+  writer,         \* writer[n]: the segment that n writes, and its rollover phase
+  recovery,       \* recovery[n]: the segment recovery that n runs, with the fence responses so far
   \* The network between a segment's writer and its replicas.
-  streamed,   \* streamed[s]: every <<position, record>> that was ever sent
-  acks,       \* acks[s][n]: the largest length that replica n has acknowledged to the current writer of s
-  \* Results for clients, and other history that only the properties use.
-  committed,  \* committed[s]: how many positions the writer of s knew to be committed
-  acked,      \* acknowledged entries: <<segment, position, entry>>
-  delivered,  \* the offsets that GETs returned, in order
-  taking,     \* taking[s]: the GET that waits for its move: the move's position (0: none), the first offset
-  unknown,    \* GETs that have stopped waiting
-  appended,   \* appends so far. This is also the number of the last entry
-  opened,     \* opened[s]: how many writers s ever had. Metadata names the last one
+  streamed,       \* streamed[s]: every <<position, record>> that was ever sent
+  acks,           \* acks[s][n]: the highest length that replica n has acknowledged to the current writer of s
+  \* History variables: results returned to clients, and counters.
+  committed,      \* committed[s]: the number of positions that the writer of s has committed
+  acked,          \* the set of acknowledged messages: <<segment, position, message>>
+  delivered,      \* the sequence of offsets that GETs have returned
+  pendingGet,     \* pendingGet[s]: the position of the waiting GET's cursor move (0: none), and its first offset
+  getTimeouts,    \* number of GETs that have timed out
+  appended,       \* number of appends so far, which is also the id of the last message
+  opened,         \* opened[s]: number of writers that s has had; metadata identifies the last one
   crashes,
   wipes,
-  giveUps
+  aborts
 
-metadataVars == <<meta, known, proposals>>
-diskVars     == <<log, durable, fence, forgot>>
+metadataVars == <<meta, applied, proposals>>
+diskVars     == <<log, durable, fence, uncertainUpTo>>
 processVars  == <<up, barrier, lease, writer, recovery>>
 networkVars  == <<streamed, acks>>
-historyVars  == <<committed, acked, delivered, taking, unknown, appended, opened, crashes, wipes, giveUps>>
+historyVars  == <<committed, acked, delivered, pendingGet, getTimeouts, appended, opened, crashes, wipes, aborts>>
 vars == <<metadataVars, diskVars, processVars, networkVars, historyVars>>
 
 Segments == 1..MaxSegments
 
 -----------------------------------------------------------------------------
-(* Records. An entry is a number: 1, 2, 3 ... The control record "the      *)
-(* cursor is at k" is the number -k. Positions count both kinds. Offsets   *)
-(* and sealed counts only count entries.                                   *)
+(* Log records. A message is a positive number: 1, 2, 3 ... The control    *)
+(* record that moves the cursor to offset k is the number -k. Positions    *)
+(* count both kinds. Offsets and message counts include only messages.     *)
 
-IsEntry(record) == record > 0
+IsMessage(record) == record > 0
 IsMove(record)  == record < 0
 MoveTo(offset)  == -offset
 
-EntriesOf(records) == SelectSeq(records, IsEntry)
-EntryCount(records) == Len(EntriesOf(records))
+MessagesOf(records) == SelectSeq(records, IsMessage)
+MessageCount(records) == Len(MessagesOf(records))
 First(records, n) == SubSeq(records, 1, n)
 Max(numbers) == CHOOSE x \in numbers : \A y \in numbers : y <= x
 Min(numbers) == CHOOSE x \in numbers : \A y \in numbers : y >= x
 
 -----------------------------------------------------------------------------
-(* Metadata. Command "open" opens the first segment (its seg is 0). The    *)
-(* "seal" of segment s opens segment s + 1. k is always a number of        *)
-(* commands that a node has applied.                                       *)
+(* Metadata. The command "open" opens the first segment (its seg is 0).    *)
+(* The "seal" of segment s opens segment s + 1. The parameter k is always  *)
+(* the number of commands that a node has applied.                         *)
 
 OpenAt(k) == IF meta[k].op = "begin" THEN meta[k].seg ELSE meta[k].seg + 1
 IsSealedAt(s, k) == s < OpenAt(k)
-\* After BeginSeal only the seal can follow. So the segment is sealing while BeginSeal is the last command.
+\* Only the seal can follow BeginSeal, so a segment is sealing while BeginSeal is the last command.
 IsSealingAt(s, k) == s = OpenAt(k) /\ meta[k].op = "begin"
 
-Now == Len(meta)
-Exists(s) == s <= OpenAt(Now)
+LastIndex == Len(meta)
+Exists(s) == s <= OpenAt(LastIndex)
 Opening(s) == IF s = 1 THEN meta[1]
-              ELSE meta[CHOOSE i \in 1..Now : meta[i].op = "seal" /\ meta[i].seg = s - 1]
-Seal(s) == Opening(s + 1)  \* only for a sealed segment
+              ELSE meta[CHOOSE i \in 1..LastIndex : meta[i].op = "seal" /\ meta[i].seg = s - 1]
+Seal(s) == Opening(s + 1)  \* defined only for a sealed segment
 
 Replicas(s) == Opening(s).replicas
 Leader(s) == Opening(s).leader
-KnowsSealed(n, s) == IsSealedAt(s, known[n])
+HasAppliedSeal(n, s) == IsSealedAt(s, applied[n])
 
 R == ReplicationFactor
 W == (R \div 2) + 1
-\* So many replicas always include one of any W. A failover needs this many answers.
-AnswersNeeded == R - W + 1
+\* The recovery quorum. Any set of this many replicas intersects every write quorum W.
+RecoveryQuorumSize == R - W + 1
 
 ReplicaSets == {set \in SUBSET Nodes : Cardinality(set) = ReplicationFactor}
 
-\* The cursor after these records of segment s: the last move, or the cursor at the segment's beginning.
+\* The cursor after these records of segment s: the last move, or else the segment's initial cursor.
 CursorAfter(s, records) ==
   LET moves == SelectSeq(records, IsMove)
   IN IF moves # <<>> THEN -moves[Len(moves)]
@@ -131,24 +131,24 @@ CursorAfter(s, records) ==
 
 -----------------------------------------------------------------------------
 Idle == [seg |-> 0, phase |-> "idle"]
-NotTaking == [position |-> 0, from |-> 0]
-NoAnswer == [heard |-> FALSE, records |-> <<>>, certain |-> FALSE]
-NoAnswers == [r \in Nodes |-> NoAnswer]
-\* A failover first collects answers ("asking"). Then it knows the count, and completes replicas ("copying").
-\* target: the log to seal. asked: nodes that answered. holders: nodes that have the whole target.
-NotRecovering == [seg |-> 0, phase |-> "none", answers |-> NoAnswers, target |-> <<>>,
-                  asked |-> {}, holders |-> {}, mayHaveLost |-> FALSE]
+NoPendingGet == [position |-> 0, from |-> 0]
+NoResponse == [received |-> FALSE, records |-> <<>>, certain |-> FALSE]
+NoResponses == [r \in Nodes |-> NoResponse]
+\* A recovery first collects fence responses ("fencing"). It then chooses the length and copies the tail ("copying").
+\* target: the log to seal. responders: the nodes that responded. holders: the nodes that have all of target.
+NotRecovering == [seg |-> 0, phase |-> "none", responses |-> NoResponses, target |-> <<>>,
+                  responders |-> {}, holders |-> {}, mayHaveLost |-> FALSE]
 
 Init ==
   /\ \E set \in ReplicaSets : \E leader \in set \intersect FirstLeaders :
        meta = <<[op |-> "open", seg |-> 0, leader |-> leader, replicas |-> set, base |-> 0,
                  cursor |-> 0]>>
-  /\ known = [n \in Nodes |-> 1]
+  /\ applied = [n \in Nodes |-> 1]
   /\ proposals = {}
   /\ log = [n \in Nodes |-> [s \in Segments |-> <<>>]]
   /\ durable = [n \in Nodes |-> [s \in Segments |-> 0]]
   /\ fence = [n \in Nodes |-> [s \in Segments |-> "none"]]
-  /\ forgot = [n \in Nodes |-> 0]
+  /\ uncertainUpTo = [n \in Nodes |-> 0]
   /\ up = [n \in Nodes |-> TRUE]
   /\ barrier = [n \in Nodes |-> 0]
   /\ lease = [n \in Nodes |-> {}]
@@ -159,155 +159,155 @@ Init ==
   /\ committed = [s \in Segments |-> 0]
   /\ acked = {}
   /\ delivered = <<>>
-  /\ taking = [s \in Segments |-> NotTaking]
-  /\ unknown = 0
+  /\ pendingGet = [s \in Segments |-> NoPendingGet]
+  /\ getTimeouts = 0
   /\ appended = 0
   /\ opened = [s \in Segments |-> 0]
   /\ crashes = 0
   /\ wipes = 0
-  /\ giveUps = 0
+  /\ aborts = 0
 
 -----------------------------------------------------------------------------
-(* Metadata: commands are committed, and nodes apply them later.           *)
+(* Metadata: Raft commits commands, and nodes apply them later.            *)
 
 BeginSealCommand(s) == [op |-> "begin", seg |-> s]
 
-\* In the code, the proposer also chooses the next segment's leader and replicas. They have no effect before the
-\* commit, so the model chooses them there (CommitSealSegment). isSame: the same node may lead again.
-SealCommand(s, by, sealedLog, given) ==
+\* In the code, the proposer also chooses the next segment's leader and replicas. That choice has no effect before the
+\* commit, so the model makes it in CommitSealSegment. allowsSameLeader: the current leader may lead the next segment.
+SealCommand(s, by, sealedLog, options) ==
   [op |-> "seal", seg |-> s, by |-> by, run |-> opened[s],
-   count |-> EntryCount(sealedLog),
-   length |-> Len(sealedLog),  \* the same in positions: the length of every replica's log
+   count |-> MessageCount(sealedLog),
+   length |-> Len(sealedLog),  \* in positions, so including control records: the length of every replica's log
    cursor |-> CursorAfter(s, sealedLog),
-   isSame |-> given.isSame,
-   mayHaveLost |-> given.mayHaveLost]
+   allowsSameLeader |-> options.allowsSameLeader,
+   mayHaveLost |-> options.mayHaveLost]
 
-\* BeginSeal has an effect only if its segment is open. Afterwards the leader's own seal is refused.
+\* BeginSeal has an effect only if its segment is open. Afterwards, the leader's own seal is rejected.
 CommitBeginSeal(command) ==
   /\ command.op = "begin"
-  /\ command.seg = OpenAt(Now) /\ ~IsSealingAt(command.seg, Now)
+  /\ command.seg = OpenAt(LastIndex) /\ ~IsSealingAt(command.seg, LastIndex)
   /\ meta' = Append(meta, command)
-  /\ proposals' = IF Rule("SealNamesItsSegment")
+  /\ proposals' = IF Rule("SealChecksSegment")
                   THEN {c \in proposals : c.op = "seal" /\ c.by = "failover"} ELSE proposals
 
-\* SealSegment contains its segment and the expected state. A failover's seal expects that the segment is sealing.
-\* The leader's own seal expects that it is open, and still led by the process that took the count. So a duplicate
-\* of the command has no effect.
-IsForThisState(command) ==
-  LET s == OpenAt(Now) IN
-  Rule("SealNamesItsSegment") =>
+\* SealSegment specifies its segment and the expected state. A recovery's seal requires that the segment is sealing. The
+\* leader's own seal requires that the segment is open and still led by the process that proposed the seal. A duplicate
+\* command therefore has no effect.
+MatchesState(command) ==
+  LET s == OpenAt(LastIndex) IN
+  Rule("SealChecksSegment") =>
     /\ command.seg = s
-    /\ IsSealingAt(s, Now) <=> command.by = "failover"
-    /\ Rule("SealNamesItsWriter") /\ command.by = "leader" => command.run = opened[s]
+    /\ IsSealingAt(s, LastIndex) <=> command.by = "failover"
+    /\ Rule("SealChecksWriter") /\ command.by = "leader" => command.run = opened[s]
 
 CommitSealSegment(command) ==
-  LET s == OpenAt(Now) IN
+  LET s == OpenAt(LastIndex) IN
   /\ command.op = "seal"
   /\ s < MaxSegments
-  /\ IsForThisState(command)
-  \* The next leader is a node that seems to be alive. The former leader leads again only if there is no other
-  \* node, or if it sealed its own segment by a failover.
+  /\ MatchesState(command)
+  \* The next leader is a node that appears to be alive. The previous leader is chosen again only if there is no other
+  \* node, or if it ran the recovery of its own segment.
   /\ \E set \in ReplicaSets :
-       \E leader \in IF command.isSame \/ set = {Leader(s)} THEN set ELSE set \ {Leader(s)} :
+       \E leader \in IF command.allowsSameLeader \/ set = {Leader(s)} THEN set ELSE set \ {Leader(s)} :
          meta' = Append(meta,
            [op |-> "seal", seg |-> s, count |-> command.count, length |-> command.length,
             cursor |-> command.cursor, leader |-> leader, replicas |-> set,
             base |-> Opening(s).base + command.count, mayHaveLost |-> command.mayHaveLost])
-  \* Commands for a sealed segment are always refused, so they can be removed here.
-  /\ proposals' = IF Rule("SealNamesItsSegment") THEN {c \in proposals : c.seg > s} ELSE proposals
+  \* Commands for a sealed segment are always rejected, so they can be dropped here.
+  /\ proposals' = IF Rule("SealChecksSegment") THEN {c \in proposals : c.seg > s} ELSE proposals
 
-\* A proposal arrives at Raft, perhaps not for the first time, and is committed.
+\* Raft receives a proposal, possibly a duplicate, and commits it.
 CommitCommand ==
   /\ \E command \in proposals : CommitBeginSeal(command) \/ CommitSealSegment(command)
-  /\ UNCHANGED <<known, diskVars, processVars, networkVars, historyVars>>
+  /\ UNCHANGED <<applied, diskVars, processVars, networkVars, historyVars>>
 
-\* A proposal is sent. It may already be too late.
-IsInVain(command) ==
-  /\ Rule("SealNamesItsSegment")
-  /\ \/ command.seg < OpenAt(Now)
-     \/ IsSealingAt(command.seg, Now) /\ ~(command.op = "seal" /\ command.by = "failover")
+\* Sends a proposal, unless it is already obsolete.
+IsObsolete(command) ==
+  /\ Rule("SealChecksSegment")
+  /\ \/ command.seg < OpenAt(LastIndex)
+     \/ IsSealingAt(command.seg, LastIndex) /\ ~(command.op = "seal" /\ command.by = "failover")
 Propose(command) ==
-  proposals' = IF IsInVain(command) THEN proposals ELSE proposals \union {command}
+  proposals' = IF IsObsolete(command) THEN proposals ELSE proposals \union {command}
 
-\* A writer that has ended or has taken its count ignores acknowledgements, so they can be removed.
-Listens(n, s) == writer[n].seg = s /\ (writer[n].phase # "counted" \/ ~Rule("CountIsFinal"))
-HasWriter(s) == \E n \in Nodes : Listens(n, s)
+\* A writer that has stopped or proposed its seal ignores acknowledgements, so they can be dropped.
+AcceptsAcks(n, s) == writer[n].seg = s /\ (writer[n].phase # "counted" \/ ~Rule("CountIsFinal"))
+HasWriter(s) == \E n \in Nodes : AcceptsAcks(n, s)
 AcksWithoutWriter(n) ==
-  [s \in Segments |-> IF \E m \in Nodes \ {n} : Listens(m, s) THEN acks[s]
+  [s \in Segments |-> IF \E m \in Nodes \ {n} : AcceptsAcks(m, s) THEN acks[s]
                      ELSE [m \in Nodes |-> 0]]
 
-\* A node that learns about the seal truncates its replica to the sealed length.
-CutSealed(n, s, length) ==
-  IF Rule("TailIsCut") THEN First(log[n][s], Min({length, Len(log[n][s])})) ELSE log[n][s]
+\* A node that applies a seal truncates its replica to the sealed length.
+TruncateSealed(n, s, length) ==
+  IF Rule("TailIsTruncated") THEN First(log[n][s], Min({length, Len(log[n][s])})) ELSE log[n][s]
 
-\* A node removes a fence when it can never forget the seal: a metadata snapshot on its disk contains it. From then
-\* on the fence has no effect. So the model has no snapshots. It keeps a fence as long as a restarted process may
-\* know less metadata.
+\* In the code, a node removes a fence once a metadata snapshot on its disk contains the seal. The node can then never
+\* lose the seal, so the fence has no effect. The model has no snapshots. It retains a fence as long as a restarted
+\* process could have older metadata.
 FencesAt(n, k) ==
   [s \in Segments |->
-    IF IsSealedAt(s, k) /\ (crashes = MaxCrashes \/ ~Rule("FenceOutlivesItsSeal")) THEN "none"
+    IF IsSealedAt(s, k) /\ (crashes = MaxCrashes \/ ~Rule("FenceRetainedAfterSeal")) THEN "none"
     ELSE fence[n][s]]
 
-\* A node applies the next command. If its writer's segment is sealing or sealed, the writer stops. If a segment is
-\* sealed, its failover ends.
+\* A node applies the next command. Its writer stops if the segment is sealing or sealed. Its recovery stops if the
+\* segment is sealed.
 Learn(n) ==
-  LET command == meta[known[n] + 1]
+  LET command == meta[applied[n] + 1]
       s == command.seg
   IN
-  /\ up[n] /\ known[n] < Now
-  /\ known' = [known EXCEPT ![n] = @ + 1]
+  /\ up[n] /\ applied[n] < LastIndex
+  /\ applied' = [applied EXCEPT ![n] = @ + 1]
   /\ writer' = [writer EXCEPT ![n] = IF @.seg = s THEN Idle ELSE @]
   /\ acks' = IF writer[n].seg = s THEN AcksWithoutWriter(n) ELSE acks
   /\ IF command.op = "seal"
-     THEN LET cut == CutSealed(n, s, command.length) IN
-          /\ log' = [log EXCEPT ![n][s] = cut]
-          /\ durable' = [durable EXCEPT ![n][s] = Min({@, Len(cut)})]
+     THEN LET truncated == TruncateSealed(n, s, command.length) IN
+          /\ log' = [log EXCEPT ![n][s] = truncated]
+          /\ durable' = [durable EXCEPT ![n][s] = Min({@, Len(truncated)})]
           /\ recovery' = [recovery EXCEPT ![n] = IF @.seg = s THEN NotRecovering ELSE @]
-          /\ fence' = [fence EXCEPT ![n] = FencesAt(n, known[n] + 1)]
+          /\ fence' = [fence EXCEPT ![n] = FencesAt(n, applied[n] + 1)]
      ELSE UNCHANGED <<log, durable, recovery, fence>>
-  /\ UNCHANGED <<meta, proposals, forgot, up, barrier, lease, streamed, historyVars>>
+  /\ UNCHANGED <<meta, proposals, uncertainUpTo, up, barrier, lease, streamed, historyVars>>
 
-\* A node checks its leases every 100 ms, and when metadata changes, so always with some delay. A node without
+\* A node checks its leases every 100 ms and when metadata changes, so a lease can always be stale. A node without
 \* contact to a Raft majority has no lease.
 RefreshLease(n) ==
   /\ LeasesLag /\ up[n]
-  /\ LET s == OpenAt(known[n])
-         led == IF Leader(s) = n /\ ~IsSealingAt(s, known[n]) THEN {s} ELSE {}
+  /\ LET s == OpenAt(applied[n])
+         led == IF Leader(s) = n /\ ~IsSealingAt(s, applied[n]) THEN {s} ELSE {}
      IN \E held \in {led, {}} : lease[n] # held /\ lease' = [lease EXCEPT ![n] = held]
   /\ UNCHANGED <<metadataVars, diskVars, up, barrier, writer, recovery, networkVars, historyVars>>
 
 -----------------------------------------------------------------------------
-(* Append: the writer, its replicas, and the majority.                     *)
+(* The append path: the writer, its followers, and the write quorum.       *)
 
-\* A writer never resumes: a process may not write a segment that existed when it started. (In the code, metadata
-\* names the leader's node epoch, and only that process may write.) The exception is a replica set of one, since no
-\* other replica can have a different record at a position.
+\* A writer never resumes: a process must not write to a segment that existed when the process started. (In the code,
+\* metadata records the leader's node epoch, and only that process may write.) The exception is a segment with a single
+\* replica, because no other replica can have a conflicting record.
 MayLead(n, s) ==
   \/ s > barrier[n]
   \/ Replicas(s) = {n} /\ s >= barrier[n]
   \/ ~Rule("WriterNeverResumes")
 
-\* The leader creates the segment's writer. If it resumes, metadata must name its new node epoch first. RegisterNode
-\* does that, as a command in the metadata log, so it works only while the segment is open there.
+\* The leader creates the segment's writer. Before a writer resumes, RegisterNode must record its new node epoch. That
+\* is a metadata command, so resuming works only while the segment is open in the committed metadata.
 OpenWriter(n) ==
-  LET s == OpenAt(known[n]) IN
+  LET s == OpenAt(applied[n]) IN
   /\ up[n] /\ writer[n] = Idle
-  /\ Leader(s) = n /\ ~IsSealingAt(s, known[n])
+  /\ Leader(s) = n /\ ~IsSealingAt(s, applied[n])
   /\ MayLead(n, s)
-  /\ opened[s] = 0 \/ (s = OpenAt(Now) /\ ~IsSealingAt(s, Now))
+  /\ opened[s] = 0 \/ (s = OpenAt(LastIndex) /\ ~IsSealingAt(s, LastIndex))
   /\ writer' = [writer EXCEPT ![n] = [seg |-> s, phase |-> "open"]]
   /\ opened' = [opened EXCEPT ![s] = @ + 1]
-  /\ taking' = [taking EXCEPT ![s] = NotTaking]
+  /\ pendingGet' = [pendingGet EXCEPT ![s] = NoPendingGet]
   /\ UNCHANGED <<metadataVars, diskVars, up, barrier, lease, recovery, networkVars,
-                 committed, acked, delivered, unknown, appended, crashes, wipes, giveUps>>
+                 committed, acked, delivered, getTimeouts, appended, crashes, wipes, aborts>>
 
-\* An uncertain replica refuses appends in all segments for which it may have forgotten a fence.
-IsCertain(n, s) == s > forgot[n]
+\* An uncertain replica rejects appends to all segments for which it may have lost a fence.
+IsCertain(n, s) == s > uncertainUpTo[n]
 MayAppend(n, s) ==
-  /\ Rule("FenceRefusesAppends") => fence[n][s] = "none"
-  /\ Rule("UncertainAcceptsNothing") => IsCertain(n, s)
+  /\ Rule("FenceRejectsAppends") => fence[n][s] = "none"
+  /\ Rule("UncertainRejectsAppends") => IsCertain(n, s)
 
-\* The writer appends one record to its own log and streams it. Neither waits for a sync.
+\* The writer appends one record to its local log and streams it to the followers, without waiting for a sync.
 Write(n, record) ==
   LET s == writer[n].seg
       position == Len(log[n][s]) + 1
@@ -318,91 +318,91 @@ Write(n, record) ==
   /\ log' = [log EXCEPT ![n][s] = Append(@, record)]
   /\ streamed' = [streamed EXCEPT ![s] = @ \union {<<position, record>>}]
   /\ acks' = IF AckBeforeSync THEN [acks EXCEPT ![s][n] = Max({@, position})] ELSE acks
-  /\ UNCHANGED <<metadataVars, durable, fence, forgot, up, barrier, lease, recovery,
-                 committed, acked, delivered, unknown, opened, crashes, wipes, giveUps>>
+  /\ UNCHANGED <<metadataVars, durable, fence, uncertainUpTo, up, barrier, lease, recovery,
+                 committed, acked, delivered, getTimeouts, opened, crashes, wipes, aborts>>
 
-\* PUT. The append that fills the segment closes it, except for the model's last segment.
-AppendEntry(n) ==
+\* A producer's append. The append that fills a segment closes it, unless it is the model's last segment.
+AppendMessage(n) ==
   LET s == writer[n].seg IN
-  /\ appended < MaxEntries
+  /\ appended < MaxMessages
   /\ Write(n, appended + 1)
   /\ appended' = appended + 1
   /\ writer' = [writer EXCEPT ![n].phase =
-                  IF s < MaxSegments /\ EntryCount(log[n][s]) + 1 >= SegmentLimit THEN "closed"
+                  IF s < MaxSegments /\ MessageCount(log[n][s]) + 1 >= SegmentLimit THEN "closed"
                   ELSE "open"]
-  /\ UNCHANGED taking
+  /\ UNCHANGED pendingGet
 
-\* The committed part of s and the topic's end, as known by the writer n of s.
-CommittedPart(n, s) == First(log[n][s], Min({committed[s], Len(log[n][s])}))
-CommittedEnd(n, s) == Opening(s).base + EntryCount(CommittedPart(n, s))
+\* The committed prefix of s and the partition's high watermark, according to the writer n of s.
+CommittedPrefix(n, s) == First(log[n][s], Min({committed[s], Len(log[n][s])}))
+HighWatermarkOf(n, s) == Opening(s).base + MessageCount(CommittedPrefix(n, s))
 
-\* A committed entry can be read if a replica has it. In the open segment, the replica must know that it is
-\* committed.
+\* A committed message is readable if a running replica has it. In the open segment, the replica must also have learned
+\* that the message is committed.
 CanRead(offset) ==
   \E s \in Segments : \E n \in Nodes :
     /\ Exists(s) /\ up[n] /\ n \in Replicas(s)
     /\ offset >= Opening(s).base
-    /\ IF s < OpenAt(Now) THEN offset < Opening(s).base + Seal(s).count ELSE TRUE
-    /\ offset < Opening(s).base + EntryCount(log[n][s])
+    /\ IF s < OpenAt(LastIndex) THEN offset < Opening(s).base + Seal(s).count ELSE TRUE
+    /\ offset < Opening(s).base + MessageCount(log[n][s])
 
-\* GET. It reads the entries at the cursor from any replica. Then it appends the cursor's move as a control record,
-\* and answers when that is committed. There is one GET at a time. (If a GET has stopped waiting, its move may still
-\* be committed. The cursor is always at the last committed move.)
-TakeTo(n, to) ==
+\* GET reads the messages at the cursor from any replica. It then appends a cursor move as a control record, and
+\* responds when that record is committed. Only one GET is pending at a time. The move of a timed-out GET may still
+\* commit. The cursor is always at the last committed move.
+ConsumeTo(n, to) ==
   LET s == writer[n].seg
-      cursor == CursorAfter(s, CommittedPart(n, s))
+      cursor == CursorAfter(s, CommittedPrefix(n, s))
   IN
   /\ writer[n].phase = "open"
-  /\ taking[s] = NotTaking
-  \* If the writer of a single replica resumes, it waits until the moves in its log are committed.
-  /\ Replicas(s) = {n} => \A p \in (committed[s] + 1)..Len(log[n][s]) : IsEntry(log[n][s][p])
-  /\ cursor < to /\ to <= CommittedEnd(n, s) /\ \A offset \in cursor..(to - 1) : CanRead(offset)
+  /\ pendingGet[s] = NoPendingGet
+  \* A resumed writer of a single replica waits until the moves in its log are committed.
+  /\ Replicas(s) = {n} => \A p \in (committed[s] + 1)..Len(log[n][s]) : IsMessage(log[n][s][p])
+  /\ cursor < to /\ to <= HighWatermarkOf(n, s) /\ \A offset \in cursor..(to - 1) : CanRead(offset)
   /\ Write(n, MoveTo(to))
-  /\ taking' = [taking EXCEPT ![s] = [position |-> Len(log[n][s]) + 1, from |-> cursor]]
+  /\ pendingGet' = [pendingGet EXCEPT ![s] = [position |-> Len(log[n][s]) + 1, from |-> cursor]]
   /\ UNCHANGED <<writer, appended>>
 
-Take(n) ==
+Consume(n) ==
   /\ writer[n].phase = "open"
   /\ LET s == writer[n].seg
-         cursor == CursorAfter(s, CommittedPart(n, s))
-     IN \E to \in (cursor + 1)..Min({cursor + TakeAtOnce, MaxTakes}) : TakeTo(n, to)
+         cursor == CursorAfter(s, CommittedPrefix(n, s))
+     IN \E to \in (cursor + 1)..Min({cursor + MaxGetSize, MaxCursor}) : ConsumeTo(n, to)
 
-\* The GET has waited too long, and ends with an unknown outcome.
-DoNotWait(n) ==
-  /\ writer[n].phase = "open" /\ taking[writer[n].seg] # NotTaking /\ unknown < MaxUnknown
-  /\ taking' = [taking EXCEPT ![writer[n].seg] = NotTaking]
-  /\ unknown' = unknown + 1
+\* The pending GET times out with an unknown outcome.
+TimeOutGet(n) ==
+  /\ writer[n].phase = "open" /\ pendingGet[writer[n].seg] # NoPendingGet /\ getTimeouts < MaxGetTimeouts
+  /\ pendingGet' = [pendingGet EXCEPT ![writer[n].seg] = NoPendingGet]
+  /\ getTimeouts' = getTimeouts + 1
   /\ UNCHANGED <<metadataVars, diskVars, processVars, networkVars,
-                 committed, acked, delivered, appended, opened, crashes, wipes, giveUps>>
+                 committed, acked, delivered, appended, opened, crashes, wipes, aborts>>
 
-\* The longest possible log.
-MaxLength == MaxEntries + MaxTakes + MaxUnknown
+\* Upper bound on the length of a log.
+MaxLength == MaxMessages + MaxCursor + MaxGetTimeouts
 
-\* A streamed record arrives. A replica appends only exactly at its own end, so duplicate records and records in the
-\* wrong order have no effect.
+\* A streamed record arrives. A replica appends only at its log end, so duplicate and out-of-order records have no
+\* effect.
 ReplicaAppend(n, s) ==
   /\ up[n] /\ Exists(s) /\ n \in Replicas(s) /\ n # Leader(s)
-  /\ ~KnowsSealed(n, s)
+  /\ ~HasAppliedSeal(n, s)
   /\ MayAppend(n, s)
   /\ \E <<position, record>> \in streamed[s] :
-       /\ Rule("AppendsAtItsOwnEnd") => position = Len(log[n][s]) + 1
+       /\ Rule("AppendAtLogEnd") => position = Len(log[n][s]) + 1
        /\ Len(log[n][s]) < MaxLength
        /\ log' = [log EXCEPT ![n][s] = Append(@, record)]
        /\ acks' = IF AckBeforeSync /\ HasWriter(s)
                   THEN [acks EXCEPT ![s][n] = Max({@, Len(log'[n][s])})] ELSE acks
-  /\ UNCHANGED <<metadataVars, durable, fence, forgot, processVars, streamed, historyVars>>
+  /\ UNCHANGED <<metadataVars, durable, fence, uncertainUpTo, processVars, streamed, historyVars>>
 
-\* A fenced replica does not acknowledge anything to the writer. This includes the writer's own replica, so then the
-\* writer does not count itself.
+\* A fenced replica sends no acknowledgements to the writer. This includes the writer's local replica, which then no
+\* longer counts toward the write quorum.
 MayAcknowledge(n, s) ==
-  /\ HasWriter(s) /\ ~KnowsSealed(n, s)
+  /\ HasWriter(s) /\ ~HasAppliedSeal(n, s)
   /\ \/ fence[n][s] = "none"
-     \/ ~Rule("FencedIsSilent")
-     \/ ~Rule("FencedWriterDoesNotCountItself") /\ writer[n].seg = s
-  /\ Rule("UncertainAcceptsNothing") => IsCertain(n, s)
+     \/ ~Rule("NoAckWhenFenced")
+     \/ ~Rule("NoSelfAckWhenFenced") /\ writer[n].seg = s
+  /\ Rule("UncertainRejectsAppends") => IsCertain(n, s)
 
-\* One commit cycle of n's store: the written part of s becomes durable, and its length is acknowledged. (A real
-\* cycle syncs all segments. Here each segment has its own step.)
+\* One group commit on n: the written records of s become durable, and their length is acknowledged. (The code syncs all
+\* segments at once. The model has one step per segment.)
 CanSync(n, s) ==
   /\ up[n]
   /\ \/ durable[n][s] < Len(log[n][s]) \/ fence[n][s] = "written"
@@ -412,14 +412,14 @@ Sync(n, s) ==
   /\ durable' = [durable EXCEPT ![n][s] = Len(log[n][s])]
   /\ fence' = [fence EXCEPT ![n][s] = IF @ = "written" THEN "durable" ELSE @]
   /\ acks' = IF MayAcknowledge(n, s) THEN [acks EXCEPT ![s][n] = Max({@, Len(log[n][s])})] ELSE acks
-  /\ UNCHANGED <<metadataVars, log, forgot, processVars, streamed, historyVars>>
+  /\ UNCHANGED <<metadataVars, log, uncertainUpTo, processVars, streamed, historyVars>>
 
 AcksNeeded == IF Rule("MajorityBeforeAck") THEN W ELSE W - 1
 
-\* The writer has enough acknowledgements for its next position, and answers the client.
+\* The writer has a write quorum for its next position, and responds to the client.
 CanCommit(n) ==
   LET s == writer[n].seg IN
-  /\ up[n] /\ s # 0 /\ Listens(n, s)
+  /\ up[n] /\ s # 0 /\ AcceptsAcks(n, s)
   /\ committed[s] < Len(log[n][s])
   /\ Cardinality({r \in Replicas(s) : acks[s][r] > committed[s]}) >= AcksNeeded
 Commit(n) ==
@@ -429,182 +429,183 @@ Commit(n) ==
   /\ CanCommit(n)
   /\ committed' = [committed EXCEPT ![s] = p]
   /\ LET record == log[n][s][p] IN
-     IF IsEntry(record)
-     THEN acked' = acked \union {<<s, p, record>>} /\ UNCHANGED <<delivered, taking>>
+     IF IsMessage(record)
+     THEN acked' = acked \union {<<s, p, record>>} /\ UNCHANGED <<delivered, pendingGet>>
      ELSE /\ UNCHANGED acked
-          /\ IF taking[s].position = p
-             THEN /\ delivered' = delivered \o [i \in 1..(-record - taking[s].from) |-> taking[s].from + i - 1]
-                  /\ taking' = [taking EXCEPT ![s] = NotTaking]
-             ELSE UNCHANGED <<delivered, taking>>
-  /\ UNCHANGED <<metadataVars, diskVars, processVars, networkVars, unknown, appended, opened, crashes,
-                 wipes, giveUps>>
+          /\ IF pendingGet[s].position = p
+             THEN /\ delivered' = delivered \o [i \in 1..(-record - pendingGet[s].from) |-> pendingGet[s].from + i - 1]
+                  /\ pendingGet' = [pendingGet EXCEPT ![s] = NoPendingGet]
+             ELSE UNCHANGED <<delivered, pendingGet>>
+  /\ UNCHANGED <<metadataVars, diskVars, processVars, networkVars, getTimeouts, appended, opened, crashes,
+                 wipes, aborts>>
 
 -----------------------------------------------------------------------------
-(* Rollover, planned. The segment was closed by the append that filled it. *)
+(* Rollover. The append that filled the segment has closed it.             *)
 
-\* All accepted appends are committed, or have failed because of their deadline. Now the writer takes the count,
-\* proposes the seal, and acknowledges nothing more.
-TakeCount(n) ==
+\* All accepted appends have committed or timed out. The writer fixes the message count, proposes the seal, and stops
+\* acknowledging appends.
+ProposeRollover(n) ==
   LET s == writer[n].seg IN
   /\ up[n] /\ writer[n].phase = "closed" /\ s < MaxSegments
   /\ writer' = [writer EXCEPT ![n].phase = "counted"]
   /\ Propose(SealCommand(s, "leader", First(log[n][s], committed[s]),
-                         [isSame |-> FALSE, mayHaveLost |-> FALSE]))
+                         [allowsSameLeader |-> FALSE, mayHaveLost |-> FALSE]))
   /\ acks' = IF Rule("CountIsFinal") THEN [acks EXCEPT ![s] = [m \in Nodes |-> 0]] ELSE acks
-  /\ UNCHANGED <<meta, known, diskVars, up, barrier, lease, recovery, streamed, historyVars>>
+  /\ UNCHANGED <<meta, applied, diskVars, up, barrier, lease, recovery, streamed, historyVars>>
 
 -----------------------------------------------------------------------------
-(* Failover, unplanned. Any node may do it, even several at the same time. *)
+(* Failover. Any node may run a segment recovery, and several nodes may    *)
+(* run one concurrently.                                                   *)
 
-\* The leader is gone: its process is down or was restarted, and may not resume.
-LeaderIsGone(s) == ~up[Leader(s)] \/ ~MayLead(Leader(s), s) \/ ~IsCertain(Leader(s), s)
+\* The leader has failed: its process is down, or it has restarted and must not resume.
+LeaderHasFailed(s) == ~up[Leader(s)] \/ ~MayLead(Leader(s), s) \/ ~IsCertain(Leader(s), s)
 
-\* Step 1: a node believes that the leader is gone, and proposes BeginSeal.
+\* Step 1: a node suspects that the leader has failed, and proposes BeginSeal.
 StartRecovery(n) ==
-  LET s == OpenAt(known[n]) IN
+  LET s == OpenAt(applied[n]) IN
   /\ up[n] /\ recovery[n].seg = 0 /\ s < MaxSegments
   /\ Cardinality({m \in Nodes : recovery[m].seg # 0}) < MaxRecoverers
-  /\ FalseSuspicion \/ LeaderIsGone(s)
-  /\ recovery' = [recovery EXCEPT ![n].seg = s, ![n].phase = "asking"]
+  /\ FalseSuspicion \/ LeaderHasFailed(s)
+  /\ recovery' = [recovery EXCEPT ![n].seg = s, ![n].phase = "fencing"]
   /\ Propose(BeginSealCommand(s))
-  /\ UNCHANGED <<meta, known, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
+  /\ UNCHANGED <<meta, applied, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
 
-\* BeginSeal of s is committed, so a node may have requested fences.
-WasBegun(s) == \E i \in 1..Now : meta[i].op = "begin" /\ meta[i].seg = s
+\* BeginSeal for s is committed, so a node may have sent fence requests.
+IsSealStarted(s) == \E i \in 1..LastIndex : meta[i].op = "begin" /\ meta[i].seg = s
 
-\* Step 2, at the replica: it refuses all later appends, and makes the fence durable before it answers. This is one
-\* step, since a crash before the fence is durable is the same as a lost request. (If the rule is switched off, the
-\* replica answers first, and the fence becomes durable with the next Sync.) The replica also syncs its log, since
-\* with --fsync none it may have acknowledged records that are not durable.
+\* Step 2, on the replica: it rejects all further appends, and makes the fence durable before it responds. This is one
+\* step, because a crash before the fence is durable is equivalent to a lost request. (With the rule disabled, the
+\* replica responds first, and the next Sync makes the fence durable.) The replica also syncs its log, because with
+\* --fsync none it may have acknowledged records that are not durable.
 AfterFence(r, s) ==
-  /\ fence' = IF fence[r][s] # "none" \/ KnowsSealed(r, s) THEN fence
+  /\ fence' = IF fence[r][s] # "none" \/ HasAppliedSeal(r, s) THEN fence
               ELSE [fence EXCEPT ![r][s] = IF Rule("FenceIsDurable") THEN "durable" ELSE "written"]
-  /\ durable' = IF Rule("FenceSyncsTheLog") THEN [durable EXCEPT ![r][s] = Len(log[r][s])]
+  /\ durable' = IF Rule("FenceSyncsLog") THEN [durable EXCEPT ![r][s] = Len(log[r][s])]
                 ELSE durable
 
-\* A request arrives, but its answer gets lost or arrives too late.
+\* A fence request arrives, but its response is lost or late.
 Fence(r, s) ==
-  /\ up[r] /\ Exists(s) /\ r \in Replicas(s) /\ WasBegun(s)
-  /\ fence[r][s] = "none" /\ ~KnowsSealed(r, s)
+  /\ up[r] /\ Exists(s) /\ r \in Replicas(s) /\ IsSealStarted(s)
+  /\ fence[r][s] = "none" /\ ~HasAppliedSeal(r, s)
   /\ AfterFence(r, s)
-  /\ UNCHANGED <<metadataVars, log, forgot, processVars, networkVars, historyVars>>
+  /\ UNCHANGED <<metadataVars, log, uncertainUpTo, processVars, networkVars, historyVars>>
 
-Answered(n) == {r \in Nodes : recovery[n].answers[r].heard}
-CertainlyAnswered(n) == {r \in Answered(n) : recovery[n].answers[r].certain}
+Responders(n) == {r \in Nodes : recovery[n].responses[r].received}
+CertainResponders(n) == {r \in Responders(n) : recovery[n].responses[r].certain}
 
-\* Step 2, with an answer: r's durable log, and whether r is certain of it. This also covers answers that arrive
-\* later, since the recovering node does nothing else before it decides. A replica that knows the seal answers, too.
-AnswerFence(n, r) ==
+\* Step 2, with a response: r's durable log, and whether r is certain. This also covers delayed responses, because the
+\* recovering node does nothing else before it decides. A replica that has applied the seal responds too.
+HandleFence(n, r) ==
   LET s == recovery[n].seg IN
-  /\ recovery[n].phase = "asking" /\ up[n] /\ up[r]
-  /\ s < OpenAt(known[n]) \/ IsSealingAt(s, known[n])
-  /\ r \in Replicas(s) /\ ~recovery[n].answers[r].heard
+  /\ recovery[n].phase = "fencing" /\ up[n] /\ up[r]
+  /\ s < OpenAt(applied[n]) \/ IsSealingAt(s, applied[n])
+  /\ r \in Replicas(s) /\ ~recovery[n].responses[r].received
   /\ AfterFence(r, s)
-  /\ recovery' = [recovery EXCEPT ![n].answers[r] =
-       [heard |-> TRUE, records |-> First(log[r][s], durable'[r][s]),
-        certain |-> Rule("OnlyCertainVote") => IsCertain(r, s)]]
-  /\ UNCHANGED <<metadataVars, log, forgot, up, barrier, lease, writer, networkVars, historyVars>>
+  /\ recovery' = [recovery EXCEPT ![n].responses[r] =
+       [received |-> TRUE, records |-> First(log[r][s], durable'[r][s]),
+        certain |-> Rule("QuorumExcludesUncertain") => IsCertain(r, s)]]
+  /\ UNCHANGED <<metadataVars, log, uncertainUpTo, up, barrier, lease, writer, networkVars, historyVars>>
 
-Enough == IF Rule("EnoughAnswers") THEN AnswersNeeded ELSE AnswersNeeded - 1
+ResponsesNeeded == IF Rule("RecoveryQuorum") THEN RecoveryQuorumSize ELSE RecoveryQuorumSize - 1
 
-HasQuorum(n) == Cardinality(CertainlyAnswered(n)) >= Enough
+HasQuorum(n) == Cardinality(CertainResponders(n)) >= ResponsesNeeded
 
-\* The last resort: too many replicas are uncertain, so R - W + 1 certain answers are impossible. Then all replicas
-\* must answer, and the seal says that entries may be lost.
+\* The last resort: too many replicas are uncertain for R - W + 1 certain responses. In that case all replicas must
+\* respond, and the seal reports possible data loss.
 IsLastResort(n) ==
-  LET uncertain == Answered(n) \ CertainlyAnswered(n) IN
-  /\ Answered(n) = Replicas(recovery[n].seg)
-  /\ IF Rule("LastResortWhenNoQuorumCanCome") THEN R - Cardinality(uncertain) < Enough
-     ELSE uncertain = Answered(n)  \* the rule in DESIGN.md: it never ends if one replica is certain
+  LET uncertain == Responders(n) \ CertainResponders(n) IN
+  /\ Responders(n) = Replicas(recovery[n].seg)
+  /\ IF Rule("LastResortWithoutQuorum") THEN R - Cardinality(uncertain) < ResponsesNeeded
+     ELSE uncertain = Responders(n)  \* never completes if one replica is certain
 
-\* Whether a is longer than b, in positions. So control records after the last entry count, too.
+\* Compares two logs by positions, so control records after the last message count too.
 IsLonger(a, b) ==
-  IF Rule("LengthCountsControlRecords") THEN Len(a) > Len(b) ELSE EntryCount(a) > EntryCount(b)
+  IF Rule("LengthCountsControlRecords") THEN Len(a) > Len(b) ELSE MessageCount(a) > MessageCount(b)
 
-\* The log to seal: the longest one in all answers. Uncertain replicas count here, but not for the quorum.
+\* The log to seal is the longest of all responses. Uncertain replicas count here, but not toward the quorum.
 Longest(n) ==
-  LET answers == {recovery[n].answers[r].records : r \in Answered(n)} IN
-  IF Rule("LongestWins") THEN {a \in answers : \A b \in answers : ~IsLonger(b, a)}
-  ELSE {a \in answers : \A b \in answers : ~IsLonger(a, b)}
+  LET responses == {recovery[n].responses[r].records : r \in Responders(n)} IN
+  IF Rule("LongestLogWins") THEN {a \in responses : \A b \in responses : ~IsLonger(b, a)}
+  ELSE {a \in responses : \A b \in responses : ~IsLonger(a, b)}
 
-\* If the rule is switched off, the count does not come from the fenced logs, but from an old committed length.
-CountedBy(n, s) ==
-  IF Rule("CountComesFromTheLogs") THEN Longest(n)
+\* With the rule disabled, the count comes from a stale committed length instead of the fenced logs.
+SealCandidates(n, s) ==
+  IF Rule("CountFromFencedLogs") THEN Longest(n)
   ELSE {First(log[n][s], p) : p \in 0..Min({committed[s], Len(log[n][s])})}
 
-\* Step 3: there are enough answers, perhaps more. Now the count is final.
+\* Step 3: at least a quorum has responded. The node chooses the final length.
 Decide(n) ==
   LET s == recovery[n].seg IN
-  /\ recovery[n].phase = "asking" /\ up[n] /\ Answered(n) # {}
+  /\ recovery[n].phase = "fencing" /\ up[n] /\ Responders(n) # {}
   /\ HasQuorum(n) \/ IsLastResort(n)
-  /\ \E target \in CountedBy(n, s) :
+  /\ \E target \in SealCandidates(n, s) :
        recovery' = [recovery EXCEPT ![n] =
-         [seg |-> s, phase |-> "copying", answers |-> NoAnswers, target |-> target,
-          asked |-> Answered(n),
-          holders |-> {r \in Answered(n) : Len(recovery[n].answers[r].records) >= Len(target)},
-          mayHaveLost |-> Rule("LossIsNeverSilent") /\ ~HasQuorum(n)]]
+         [seg |-> s, phase |-> "copying", responses |-> NoResponses, target |-> target,
+          responders |-> Responders(n),
+          holders |-> {r \in Responders(n) : Len(recovery[n].responses[r].records) >= Len(target)},
+          mayHaveLost |-> Rule("LossIsReported") /\ ~HasQuorum(n)]]
   /\ UNCHANGED <<metadataVars, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
 
-\* Step 4: a replica that answered gets part of the missing tail and makes it durable. When it has the whole tail, it
-\* reports that. A replica that already knows the seal refuses copies: another failover was faster, perhaps with a
-\* smaller count, and the replica has truncated its tail.
+\* Step 4: a replica that responded receives part of its missing tail and makes it durable. It reports when it has the
+\* complete tail. A replica that has applied the seal rejects copies, because another recovery finished first, possibly
+\* with a smaller length, and the replica has truncated its tail.
 CopyTail(n, r) ==
   LET s == recovery[n].seg
       target == recovery[n].target
   IN
-  /\ recovery[n].phase \in {"copying", "proposed"} /\ r \in recovery[n].asked /\ up[n] /\ up[r]
+  /\ recovery[n].phase \in {"copying", "proposed"} /\ r \in recovery[n].responders /\ up[n] /\ up[r]
   /\ Rule("TailIsCopied")
-  /\ Rule("SealedTakesNoCopies") => ~KnowsSealed(r, s)
+  /\ Rule("SealedRejectsCopies") => ~HasAppliedSeal(r, s)
   /\ \E end \in (Len(log[r][s]) + 1)..Len(target) :
        /\ log' = [log EXCEPT ![r][s] = @ \o SubSeq(target, Len(@) + 1, end)]
        /\ durable' = [durable EXCEPT ![r][s] = end]
        /\ recovery' = [recovery EXCEPT ![n].holders = IF end = Len(target) THEN @ \union {r} ELSE @]
-  /\ UNCHANGED <<metadataVars, fence, forgot, up, barrier, lease, writer, networkVars, historyVars>>
+  /\ UNCHANGED <<metadataVars, fence, uncertainUpTo, up, barrier, lease, writer, networkVars, historyVars>>
 
-\* Copying ends when enough replicas have the whole tail durably. The tail must survive every failure that an
-\* acknowledged append survives. A majority of the live replicas is not enough. DECISIONS.md explains why.
+\* Copying is complete when R - W + 1 replicas have the tail durably. The tail must survive every failure that an
+\* acknowledged append survives, so a majority of the live replicas is not enough (docs/internals/replication.md).
 IsCopied(n) ==
   LET s == recovery[n].seg
       alive == {r \in Replicas(s) : up[r]}
       aliveHolders == {r \in alive : durable[r][s] >= Len(recovery[n].target)}
   IN
   IF ~Rule("TailIsCopied") THEN TRUE
-  ELSE IF Rule("CopiesSurviveAFailure") THEN Cardinality(recovery[n].holders) >= Enough
+  ELSE IF Rule("TailCopiedToQuorum") THEN Cardinality(recovery[n].holders) >= ResponsesNeeded
   ELSE 2 * Cardinality(aliveHolders) > Cardinality(alive)
 
-\* Step 5: propose the seal. (Copies may still arrive.)
+\* Step 5: the node proposes the seal. Copies may still arrive afterwards.
 ProposeSeal(n) ==
   LET s == recovery[n].seg IN
   /\ recovery[n].phase = "copying" /\ up[n] /\ IsCopied(n)
   /\ Propose(SealCommand(s, "failover", recovery[n].target,
-                         [isSame |-> n = Leader(s), mayHaveLost |-> recovery[n].mayHaveLost]))
+                         [allowsSameLeader |-> n = Leader(s), mayHaveLost |-> recovery[n].mayHaveLost]))
   /\ recovery' = [recovery EXCEPT ![n].phase = "proposed"]
-  /\ UNCHANGED <<meta, known, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
+  /\ UNCHANGED <<meta, applied, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
 
-\* A copy has failed, or answers did not arrive in time. The node gives up, and any node may start again.
-GiveUp(n) ==
-  /\ up[n] /\ recovery[n].seg # 0 /\ giveUps < MaxGiveUps
-  /\ giveUps' = giveUps + 1
+\* A copy has failed, or the fence requests have timed out. The node aborts its recovery, and any node may retry.
+AbortRecovery(n) ==
+  /\ up[n] /\ recovery[n].seg # 0 /\ aborts < MaxAborts
+  /\ aborts' = aborts + 1
   /\ recovery' = [recovery EXCEPT ![n] = NotRecovering]
   /\ UNCHANGED <<metadataVars, diskVars, up, barrier, lease, writer, networkVars,
-                 committed, acked, delivered, taking, unknown, appended, opened, crashes, wipes>>
+                 committed, acked, delivered, pendingGet, getTimeouts, appended, opened, crashes, wipes>>
 
 -----------------------------------------------------------------------------
-(* Repair of a sealed segment: a replica that is too short gets the rest.  *)
+(* Repair of a sealed segment: a short replica copies its missing records. *)
 
 CatchUp(n, s) ==
-  /\ up[n] /\ Exists(s) /\ n \in Replicas(s) /\ KnowsSealed(n, s)
+  /\ up[n] /\ Exists(s) /\ n \in Replicas(s) /\ HasAppliedSeal(n, s)
   /\ Len(log[n][s]) < Seal(s).length
   /\ \E source \in Replicas(s) \ {n} :
        /\ up[source] /\ durable[source][s] > Len(log[n][s])
        /\ log' = [log EXCEPT ![n][s] = Append(@, log[source][s][Len(@) + 1])]
        /\ durable' = [durable EXCEPT ![n][s] = Len(log'[n][s])]
-  /\ UNCHANGED <<metadataVars, fence, forgot, processVars, networkVars, historyVars>>
+  /\ UNCHANGED <<metadataVars, fence, uncertainUpTo, processVars, networkVars, historyVars>>
 
 -----------------------------------------------------------------------------
 (* Crashes, wiped disks, restarts.                                         *)
 
-Everything == MaxSegments + 1  \* the disk was wiped, and the node has not restarted yet
+AllSegments == MaxSegments + 1  \* the disk was wiped, and the node has not restarted yet
 
 StopProcess(n) ==
   /\ up' = [up EXCEPT ![n] = FALSE]
@@ -614,24 +615,23 @@ StopProcess(n) ==
   /\ acks' = IF writer[n] = Idle THEN acks ELSE AcksWithoutWriter(n)
   /\ UNCHANGED barrier
 
-\* The process ends at any point. Any prefix of the records that were not durable survives. A fence that is only
-\* written does not (this needs a rule that is switched off). The recovery at the next start makes durable what has
-\* survived.
+\* The process crashes at any point. An arbitrary prefix of the unsynced records survives, and storage recovery makes it
+\* durable at the next start. An unsynced fence is lost (it exists only if a rule is disabled).
 Crash(n) ==
   /\ up[n] /\ crashes < MaxCrashes
   /\ crashes' = crashes + 1
   /\ StopProcess(n)
-  /\ \E kept \in [Segments -> 0..Max({Len(log[n][s]) : s \in Segments})] :
-       /\ \A s \in Segments : kept[s] \in durable[n][s]..Len(log[n][s])
-       /\ log' = [log EXCEPT ![n] = [s \in Segments |-> First(@[s], kept[s])]]
-       /\ durable' = [durable EXCEPT ![n] = kept]
+  /\ \E retained \in [Segments -> 0..Max({Len(log[n][s]) : s \in Segments})] :
+       /\ \A s \in Segments : retained[s] \in durable[n][s]..Len(log[n][s])
+       /\ log' = [log EXCEPT ![n] = [s \in Segments |-> First(@[s], retained[s])]]
+       /\ durable' = [durable EXCEPT ![n] = retained]
   /\ fence' = [fence EXCEPT ![n] = [s \in Segments |-> IF @[s] = "written" THEN "none" ELSE @[s]]]
-  /\ forgot' = IF AckBeforeSync /\ Rule("UncleanStopIsUncertain")
-               THEN [forgot EXCEPT ![n] = Everything] ELSE forgot
-  /\ UNCHANGED <<metadataVars, streamed, committed, acked, delivered, taking, unknown, appended, opened,
-                 wipes, giveUps>>
+  /\ uncertainUpTo' = IF AckBeforeSync /\ Rule("UncleanStopIsUncertain")
+                      THEN [uncertainUpTo EXCEPT ![n] = AllSegments] ELSE uncertainUpTo
+  /\ UNCHANGED <<metadataVars, streamed, committed, acked, delivered, pendingGet, getTimeouts, appended, opened,
+                 wipes, aborts>>
 
-\* The disk loses everything, including fences. (A corrupt tail is a special case of this.)
+\* The disk loses all data, including fences. A corrupt tail is a special case of this.
 LoseDisk(n) ==
   /\ wipes < MaxWipes
   /\ wipes' = wipes + 1
@@ -639,39 +639,39 @@ LoseDisk(n) ==
   /\ log' = [log EXCEPT ![n] = [s \in Segments |-> <<>>]]
   /\ durable' = [durable EXCEPT ![n] = [s \in Segments |-> 0]]
   /\ fence' = [fence EXCEPT ![n] = [s \in Segments |-> "none"]]
-  /\ forgot' = [forgot EXCEPT ![n] = Everything]
-  /\ known' = [known EXCEPT ![n] = 1]
-  /\ UNCHANGED <<meta, proposals, streamed, committed, acked, delivered, taking, unknown, appended,
-                 opened, crashes, giveUps>>
+  /\ uncertainUpTo' = [uncertainUpTo EXCEPT ![n] = AllSegments]
+  /\ applied' = [applied EXCEPT ![n] = 1]
+  /\ UNCHANGED <<meta, proposals, streamed, committed, acked, delivered, pendingGet, getTimeouts, appended,
+                 opened, crashes, aborts>>
 
-\* A process starts. As a follower it uses the metadata on its own disk, which may be older than what the previous
-\* process knew, since Raft's committed index is not always written. Before it leads, it reads the current metadata
-\* from the cluster, which also registers its node epoch. If its disk has lost data, it does so before its fence
-\* answers count as certain, too. (If the rule is switched off, it only uses its own disk.)
+\* A process starts. As a follower, it uses the metadata on its disk. That may be older than what the previous process
+\* had applied, because Raft's commit index is not always persisted. Before it leads, it reads the current metadata from
+\* the cluster, which also registers its node epoch. After data loss, it must also do so before its fence responses
+\* count as certain. (With the rule disabled, it uses only its own disk.)
 Restart(n) ==
   /\ ~up[n]
   /\ up' = [up EXCEPT ![n] = TRUE]
-  /\ \E k \in 1..(IF Rule("StartReadsMetadata") THEN Now ELSE known[n]) :
-       LET present == IF Rule("StartReadsMetadata") THEN OpenAt(Now) ELSE OpenAt(k) IN
-       /\ known' = [known EXCEPT ![n] = k]
+  /\ \E k \in 1..(IF Rule("RestartReadsMetadata") THEN LastIndex ELSE applied[n]) :
+       LET present == IF Rule("RestartReadsMetadata") THEN OpenAt(LastIndex) ELSE OpenAt(k) IN
+       /\ applied' = [applied EXCEPT ![n] = k]
        /\ barrier' = [barrier EXCEPT ![n] = present]
-       /\ forgot' = [forgot EXCEPT ![n] =
-            IF @ = Everything THEN present
+       /\ uncertainUpTo' = [uncertainUpTo EXCEPT ![n] =
+            IF @ = AllSegments THEN present
             ELSE IF Rule("UncertaintyIsDurable") THEN @ ELSE 0]
-       /\ LET cut == [s \in Segments |-> IF IsSealedAt(s, k) THEN CutSealed(n, s, Seal(s).length)
-                                         ELSE log[n][s]] IN
-          /\ log' = [log EXCEPT ![n] = cut]
-          /\ durable' = [durable EXCEPT ![n] = [s \in Segments |-> Min({@[s], Len(cut[s])})]]
+       /\ LET truncated == [s \in Segments |-> IF IsSealedAt(s, k) THEN TruncateSealed(n, s, Seal(s).length)
+                                               ELSE log[n][s]] IN
+          /\ log' = [log EXCEPT ![n] = truncated]
+          /\ durable' = [durable EXCEPT ![n] = [s \in Segments |-> Min({@[s], Len(truncated[s])})]]
        /\ fence' = [fence EXCEPT ![n] = FencesAt(n, k)]
   /\ UNCHANGED <<meta, proposals, lease, writer, recovery, networkVars, historyVars>>
 
 -----------------------------------------------------------------------------
 Steps(n) ==
   \/ Learn(n) \/ RefreshLease(n)
-  \/ OpenWriter(n) \/ AppendEntry(n) \/ Take(n) \/ DoNotWait(n) \/ Commit(n) \/ TakeCount(n)
+  \/ OpenWriter(n) \/ AppendMessage(n) \/ Consume(n) \/ TimeOutGet(n) \/ Commit(n) \/ ProposeRollover(n)
   \/ \E s \in Segments : Sync(n, s) \/ ReplicaAppend(n, s) \/ CatchUp(n, s)
-  \/ StartRecovery(n) \/ Decide(n) \/ ProposeSeal(n) \/ GiveUp(n)
-  \/ \E r \in Nodes : AnswerFence(n, r) \/ CopyTail(n, r)
+  \/ StartRecovery(n) \/ Decide(n) \/ ProposeSeal(n) \/ AbortRecovery(n)
+  \/ \E r \in Nodes : HandleFence(n, r) \/ CopyTail(n, r)
 
 Next ==
   \/ CommitCommand
@@ -683,131 +683,130 @@ Next ==
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The same with fewer orders. Next allows every order of all steps, but   *)
-(* most orders are equivalent. The time of a step does not matter if no    *)
-(* other node can see it, or if it only makes more steps possible.         *)
-(* LeanNext takes such a step as soon as possible, and omits steps that    *)
-(* have no relevant effect. README.md gives the reason for each case.      *)
+(* State space reduction. Next allows every interleaving, but most are     *)
+(* equivalent. The timing of a step is irrelevant if no other node can     *)
+(* observe the step, or if it only enables more steps. ReducedNext takes   *)
+(* such steps eagerly, and omits steps without a relevant effect. Each     *)
+(* case is justified below.                                                *)
 
-\* 1. BeginSeal is committed immediately. (StartRecovery may come at any later time.)
-PromptBegin ==
+\* 1. BeginSeal commits immediately. A late commit is equivalent to a late StartRecovery.
+EagerBegin ==
   /\ R > 1
-  /\ \E command \in proposals : command.op = "begin" /\ command.seg = OpenAt(Now)
-       /\ ~IsSealingAt(command.seg, Now)
-\* 2. The time when a node applies BeginSeal matters only on the leader.
-PromptLearn(n) ==
-  /\ R > 1 /\ up[n] /\ known[n] < Now
-  /\ LET command == meta[known[n] + 1] IN command.op = "begin" /\ Leader(command.seg) # n
-\* 3. A writer is created immediately. (Its first append may come at any later time.)
-PromptOpen(n) ==
+  /\ \E command \in proposals : command.op = "begin" /\ command.seg = OpenAt(LastIndex)
+       /\ ~IsSealingAt(command.seg, LastIndex)
+\* 2. All nodes but the leader apply BeginSeal immediately. That only enables their fence requests.
+EagerLearn(n) ==
+  /\ R > 1 /\ up[n] /\ applied[n] < LastIndex
+  /\ LET command == meta[applied[n] + 1] IN command.op = "begin" /\ Leader(command.seg) # n
+\* 3. A writer is created immediately. Its first append may still be delayed.
+EagerOpen(n) ==
   /\ R > 1 /\ up[n] /\ writer[n] = Idle
-  /\ LET s == OpenAt(known[n]) IN
-     /\ Leader(s) = n /\ ~IsSealingAt(s, known[n]) /\ MayLead(n, s)
-     /\ opened[s] = 0 \/ (s = OpenAt(Now) /\ ~IsSealingAt(s, Now))
-\* 4. A follower's record becomes durable and is acknowledged immediately. If a crash could lose it, that is the same
-\* as a record that arrives later. For the leader's own record this holds only if there are no more crashes, since
-\* the record was already streamed.
-PromptSync(n, s) ==
+  /\ LET s == OpenAt(applied[n]) IN
+     /\ Leader(s) = n /\ ~IsSealingAt(s, applied[n]) /\ MayLead(n, s)
+     /\ opened[s] = 0 \/ (s = OpenAt(LastIndex) /\ ~IsSealingAt(s, LastIndex))
+\* 4. A follower syncs and acknowledges a record immediately. Losing it in a crash is equivalent to receiving it later.
+\* The leader's own record has already been streamed, so there this holds only if no further crash is possible.
+EagerSync(n, s) ==
   /\ CanSync(n, s)
-  /\ Rule("FenceSyncsTheLog") /\ Rule("FenceIsDurable")
+  /\ Rule("FenceSyncsLog") /\ Rule("FenceIsDurable")
   /\ crashes = MaxCrashes \/ (~AckBeforeSync /\ Leader(s) # n)
-\* With --fsync none nothing waits for a sync. A sync would only reduce what a crash can lose.
-NeedsSync == ~AckBeforeSync \/ ~Rule("FenceSyncsTheLog") \/ ~Rule("FenceIsDurable")
-\* 5. A failover's seal is proposed immediately. (It may be committed at any later time.)
-PromptSeal(n) == recovery[n].phase = "copying" /\ IsCopied(n)
+\* With --fsync none, no step waits for a sync. A sync would only reduce what a crash can lose.
+NeedsSync == ~AckBeforeSync \/ ~Rule("FenceSyncsLog") \/ ~Rule("FenceIsDurable")
+\* 5. A recovery proposes its seal immediately. The commit may still be delayed.
+EagerSeal(n) == recovery[n].phase = "copying" /\ IsCopied(n)
 
-\* 6. A seal is applied immediately if no node works on its segment any more: there is no writer and no failover.
-\* (Steps that follow from it may come at any later time.)
-HasActor(s) == \E m \in Nodes : Listens(m, s) \/ recovery[m].seg = s
-PromptLearnSeal(n) ==
-  /\ up[n] /\ known[n] < Now
-  /\ LET command == meta[known[n] + 1] IN ~HasActor(command.seg) /\ IsSealedAt(command.seg, Now)
-\* 7. A sealed replica is completed as soon as possible. (This can't hide a violation of SealedIsOnEnoughDisks, which
-\* would already be visible when the seal is committed.)
+\* 6. A seal is applied immediately if its segment has no writer and no recovery. The steps that this enables may still
+\* be delayed.
+HasActor(s) == \E m \in Nodes : AcceptsAcks(m, s) \/ recovery[m].seg = s
+EagerLearnSeal(n) ==
+  /\ up[n] /\ applied[n] < LastIndex
+  /\ LET command == meta[applied[n] + 1] IN ~HasActor(command.seg) /\ IsSealedAt(command.seg, LastIndex)
+\* 7. A sealed replica catches up as soon as possible. This cannot hide a violation of SealedIsReplicated, which is
+\* already visible when the seal commits.
 CanCatchUp(n, s) ==
-  /\ up[n] /\ Exists(s) /\ n \in Replicas(s) /\ KnowsSealed(n, s)
+  /\ up[n] /\ Exists(s) /\ n \in Replicas(s) /\ HasAppliedSeal(n, s)
   /\ Len(log[n][s]) < Seal(s).length
   /\ \E source \in Replicas(s) \ {n} : up[source] /\ durable[source][s] > Len(log[n][s])
 
-\* 8. If a node loses nothing in a crash and has no task, the crash is the same as a slow node. (After the restart it
-\* may know less metadata. That matters only while a node works on the segment.)
+\* 8. The crash of a node that has no role and loses no data is equivalent to a slow node. The node may restart with
+\* older metadata, but that matters only while the segment has a writer or a recovery.
 CrashMatters(n) ==
-  \/ AckBeforeSync \/ writer[n] # Idle \/ recovery[n].seg # 0 \/ Leader(OpenAt(Now)) = n
-  \/ forgot[n] > 0 \/ ~Rule("StartReadsMetadata") \/ ~Rule("CopiesSurviveAFailure")
+  \/ AckBeforeSync \/ writer[n] # Idle \/ recovery[n].seg # 0 \/ Leader(OpenAt(LastIndex)) = n
+  \/ uncertainUpTo[n] > 0 \/ ~Rule("RestartReadsMetadata") \/ ~Rule("TailCopiedToQuorum")
   \/ \E s \in Segments :
        \/ durable[n][s] < Len(log[n][s]) \/ fence[n][s] = "written"
-       \/ KnowsSealed(n, s) /\ HasActor(s)
+       \/ HasAppliedSeal(n, s) /\ HasActor(s)
 
-\* 9. A commit is acknowledged to the client immediately. A late answer is the same as a record or an acknowledgement
-\* that arrives late. (CanCommit)
+\* 9. A committed record is acknowledged to the client immediately (CanCommit). A late response is equivalent to a late
+\* record or a late replica acknowledgement.
 
-\* Steps that may come at any later time. Two kinds are omitted:
-\* 10. Fence. AnswerFence sets fences, too, and a fenced replica whose answer is lost is the same as a slow one.
-\* 11. A failover that starts after the seal. It is the same as one that started earlier and is slow.
-LateStep(n) ==
+\* The steps that may be delayed. Two kinds are omitted:
+\* 10. Fence. HandleFence also sets fences, and a fenced replica whose response is lost is equivalent to a slow one.
+\* 11. A recovery that starts after the seal. It is equivalent to a slow one that started earlier.
+DelayableStep(n) ==
   \/ Learn(n) \/ RefreshLease(n)
-  \/ OpenWriter(n) \/ AppendEntry(n) \/ Take(n) \/ DoNotWait(n) \/ TakeCount(n)
+  \/ OpenWriter(n) \/ AppendMessage(n) \/ Consume(n) \/ TimeOutGet(n) \/ ProposeRollover(n)
   \/ \E s \in Segments : ReplicaAppend(n, s) \/ (NeedsSync /\ Sync(n, s))
-  \/ OpenAt(known[n]) = OpenAt(Now) /\ StartRecovery(n)
-  \/ Decide(n) \/ GiveUp(n)
-  \/ \E r \in Nodes : AnswerFence(n, r) \/ CopyTail(n, r)
+  \/ OpenAt(applied[n]) = OpenAt(LastIndex) /\ StartRecovery(n)
+  \/ Decide(n) \/ AbortRecovery(n)
+  \/ \E r \in Nodes : HandleFence(n, r) \/ CopyTail(n, r)
   \/ LoseDisk(n) \/ Restart(n)
 
-\* If several steps must be taken immediately, their order does not matter, so any one is chosen.
+\* The order of eager steps is irrelevant, so an arbitrary one is chosen.
 AnyOf(set) == CHOOSE x \in set : TRUE
-LeanSteps(crash) ==
-  LET learns == {n \in Nodes : PromptLearn(n) \/ PromptLearnSeal(n)}
-      opens == {n \in Nodes : PromptOpen(n)}
-      syncs == {<<n, s>> \in Nodes \X Segments : PromptSync(n, s)}
+ReducedSteps(crash) ==
+  LET learns == {n \in Nodes : EagerLearn(n) \/ EagerLearnSeal(n)}
+      opens == {n \in Nodes : EagerOpen(n)}
+      syncs == {<<n, s>> \in Nodes \X Segments : EagerSync(n, s)}
       commits == {n \in Nodes : CanCommit(n)}
-      seals == {n \in Nodes : PromptSeal(n)}
+      seals == {n \in Nodes : EagerSeal(n)}
       catchUps == {<<n, s>> \in Nodes \X Segments : CanCatchUp(n, s)}
   IN
-  IF PromptBegin THEN CommitCommand
+  IF EagerBegin THEN CommitCommand
   ELSE IF learns # {} THEN Learn(AnyOf(learns))
   ELSE IF opens # {} THEN OpenWriter(AnyOf(opens))
   ELSE IF syncs # {} THEN Sync(AnyOf(syncs)[1], AnyOf(syncs)[2])
   ELSE IF commits # {} THEN Commit(AnyOf(commits))
   ELSE IF seals # {} THEN ProposeSeal(AnyOf(seals))
   ELSE IF catchUps # {} THEN CatchUp(AnyOf(catchUps)[1], AnyOf(catchUps)[2])
-  ELSE CommitCommand \/ \E n \in Nodes : LateStep(n) \/ (crash[n] /\ Crash(n))
+  ELSE CommitCommand \/ \E n \in Nodes : DelayableStep(n) \/ (crash[n] /\ Crash(n))
 
-LeanNext == LeanSteps([n \in Nodes |-> CrashMatters(n)])
-LeanSpec == Init /\ [][LeanNext]_vars
+ReducedNext == ReducedSteps([n \in Nodes |-> CrashMatters(n)])
+ReducedSpec == Init /\ [][ReducedNext]_vars
 
 -----------------------------------------------------------------------------
-(* Fairness: steps that finally happen if they stay possible. These are    *)
-(* all steps that a running node does by itself, messages that are         *)
-(* repeated until they arrive, and the steps of clients. Faults and        *)
-(* GiveUp are not included. Restarts aren't either, so a node may stay     *)
-(* down (in FairSpecWithRestarts it finally returns). Every behaviour of   *)
-(* these models ends, since they have no leases. So it makes no difference *)
-(* whether a condition is for any node or for each node.                   *)
+(* Fairness: these steps eventually happen if they stay enabled. They are  *)
+(* all internal steps of a running node, requests that are retried until   *)
+(* they arrive, and client steps. Faults, AbortRecovery and Restart are    *)
+(* not fair, so a node may stay down (in FairSpecWithRestarts it           *)
+(* eventually restarts). The liveness models have no leases, so all their  *)
+(* behaviors are finite. Fairness for some node is therefore equivalent to *)
+(* fairness for each node.                                                 *)
 
 Fairness ==
   /\ WF_vars(CommitCommand)
   /\ WF_vars(\E n \in Nodes : Learn(n))
   /\ WF_vars(\E n \in Nodes : OpenWriter(n))
-  /\ WF_vars(\E n \in Nodes : AppendEntry(n))
-  /\ WF_vars(\E n \in Nodes : Take(n))
+  /\ WF_vars(\E n \in Nodes : AppendMessage(n))
+  /\ WF_vars(\E n \in Nodes : Consume(n))
   /\ WF_vars(\E n \in Nodes : \E s \in Segments : ReplicaAppend(n, s))
   /\ WF_vars(\E n \in Nodes : \E s \in Segments : Sync(n, s))
   /\ WF_vars(\E n \in Nodes : Commit(n))
-  /\ WF_vars(\E n \in Nodes : TakeCount(n))
+  /\ WF_vars(\E n \in Nodes : ProposeRollover(n))
   /\ WF_vars(\E n \in Nodes : StartRecovery(n))
-  /\ WF_vars(\E n, r \in Nodes : AnswerFence(n, r))
+  /\ WF_vars(\E n, r \in Nodes : HandleFence(n, r))
   /\ WF_vars(\E n \in Nodes : Decide(n))
   /\ WF_vars(\E n, r \in Nodes : CopyTail(n, r))
   /\ WF_vars(\E n \in Nodes : ProposeSeal(n))
   /\ WF_vars(\E n \in Nodes : \E s \in Segments : CatchUp(n, s))
 
-\* Here the crash of any node matters: a slow node finally continues, a dead one does not.
-LiveNext == LeanSteps([n \in Nodes |-> TRUE])
+\* Every crash is relevant for liveness: a slow node eventually continues, but a crashed node does not.
+LiveNext == ReducedSteps([n \in Nodes |-> TRUE])
 FairSpec == Init /\ [][LiveNext]_vars /\ Fairness
 FairSpecWithRestarts == FairSpec /\ WF_vars(\E n \in Nodes : Restart(n))
 
-\* All nodes are interchangeable, except the leader of segment 1. (Models that check liveness don't use this, since it
-\* is not sound there.)
+\* All nodes except the leader of segment 1 are interchangeable. Symmetry is unsound for liveness checking, so the
+\* liveness models do not use it.
 Symmetry == Permutations(Nodes \ FirstLeaders)
 
 =============================================================================

@@ -165,7 +165,7 @@ function limitsOf(text: string): string {
     .map(([, name, value]) => `${name} ${value}`).join(", ");
 }
 
-/** Formats the bounds of the default module: "3 nodes, 2 segments of 2, 3 entries, 1 crash". */
+/** Formats the bounds of the default module: "3 nodes, 2 segments of 2, 3 messages, 1 crash". */
 function boundsOf(text: string): string {
   const numberOf = (name: string) =>
     Number(new RegExp(`^  ${name} = (\\d+)$`, "m").exec(text)?.[1]);
@@ -175,8 +175,8 @@ function boundsOf(text: string): string {
   return [
     ...some(nodes, "node", "nodes"),
     `${numberOf("MaxSegments")} segments of ${numberOf("SegmentLimit")}`,
-    ...some(numberOf("MaxEntries"), "entry", "entries"),
-    ...(numberOf("MaxTakes") > 0 ? [`cursor to ${numberOf("MaxTakes")}`] : []),
+    ...some(numberOf("MaxMessages"), "message", "messages"),
+    ...(numberOf("MaxCursor") > 0 ? [`cursor to ${numberOf("MaxCursor")}`] : []),
     ...some(numberOf("MaxCrashes"), "crash", "crashes"),
     ...some(numberOf("MaxWipes"), "lost disk", "lost disks"),
     ...(numberOf("MaxRecoverers") > 1 ? [`${numberOf("MaxRecoverers")} concurrent failovers`] : []),

@@ -12,17 +12,17 @@ import {
   WRITABLE_LOG_ID_MAX,
 } from "./mod.ts";
 
-/** The limits of production, with small files. A frame has room for the gap records of 2^33 positions. */
+/** Production limits, with small files. A frame can hold gap records for 2^33 positions. */
 const LIMITS = { fileBytesMin: 1024 * 1024 };
 
 function gapOf(positions: number): RecordBatchBuilder {
   const records = new RecordBatchBuilder();
-  const place = { messages: BATCH_MESSAGES_MAX, timestampMs: -1, isBlank: true };
-  while (records.count < positions) records.addBatch(new Uint8Array(0), place);
+  const location = { messages: BATCH_MESSAGES_MAX, timestampMs: -1, isBlank: true };
+  while (records.count < positions) records.addBatch(new Uint8Array(0), location);
   return records;
 }
 
-/** Reads the whole log, and checks that each read has the positions that it reports. */
+/** Reads the entire log, and checks that each result contains the positions that it reports. */
 async function mustHold(log: Log, positions: number): Promise<void> {
   assert.equal(log.endPosition, positions);
   for (let position = 0; position < positions;) {
@@ -48,13 +48,13 @@ const SCHEDULES: Record<string, number[][]> = {
 };
 
 for (const [name, cycles] of Object.entries(SCHEDULES)) {
-  Deno.test(`LogStore keeps more than 2^32 positions of ${name}`, async () => {
+  Deno.test(`LogStore stores more than 2^32 positions of ${name}`, async () => {
     const drive = newDrive();
     const total = cycles.flat().reduce((sum, positions) => sum + positions);
     let store = await open(drive, { limits: LIMITS });
     for (const gaps of cycles) await appendTogether(store, gaps);
     await mustHold(store.get("log")!, total);
-    // After a crash the records come from the journal, and after a clean stop from the extents.
+    // The records come from the journal after a crash, and from the extents after a clean shutdown.
     for (const _ of ["crash", "clean stop"]) {
       store = await open(drive, { limits: LIMITS });
       await mustHold(store.get("log")!, total);
@@ -73,9 +73,9 @@ Deno.test("Log.syncToExtents() moves journaled records, so that reads come from 
   await store.close();
 });
 
-Deno.test("LogStore refuses appends to new logs at the end of its log ids, and keeps serving", async () => {
+Deno.test("LogStore rejects appends to new logs when its log ids are exhausted, and keeps serving", async () => {
   const drive = newDrive(), entry = batchOf(Uint8Array.of(1));
-  const reserve = { bytes: 4096, mayUseReserve: (name: string) => name === "vital" };
+  const reserve = { bytes: 4096, mayUseReserve: (name: string) => name === "critical" };
   const reopenAt = async (store: LogStore, nextLogId: number) => {
     await store.close();
     for (const name of CHECKPOINT_NAMES) {
@@ -84,13 +84,13 @@ Deno.test("LogStore refuses appends to new logs at the end of its log ids, and k
     }
     return await open(drive, { reserve });
   };
-  const refusal = { name: "DiskFullError", message: /has used its 4000000000 log ids/ };
+  const rejection = { name: "DiskFullError", message: /has exhausted its 4000000000 log ids/ };
   let store = await reopenAt(await open(drive, { reserve }), WRITABLE_LOG_ID_MAX);
   await store.create("last").append(entry);
-  await assert.rejects(store.create("late").append(entry), refusal);
-  await store.create("vital").append(entry);
+  await assert.rejects(store.create("late").append(entry), rejection);
+  await store.create("critical").append(entry);
   store = await reopenAt(store, 2 ** 32 - 1);
-  assert.throws(() => store.create("one more"), refusal);
+  assert.throws(() => store.create("one more"), rejection);
   await store.get("last")!.append(entry);
   await mustHold(store.get("last")!, 2);
   await store.close();

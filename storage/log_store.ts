@@ -142,7 +142,7 @@ export class WalStore implements LogStore {
     this.reader = new LogReader({
       ...parts,
       loadExtents: (log) => cold.load(log),
-      thaw: (log) => cold.thaw(log),
+      makeWarm: (log) => cold.makeWarm(log),
     });
     mustDifferInName(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
@@ -157,7 +157,7 @@ export class WalStore implements LogStore {
     for (const { fileNumber, sizeBytes, start } of options.coldRanges) {
       const file = files.get(fileNumber);
       files.claim({ file, start, length: sizeBytes });
-      file.cold.give(start, start + sizeBytes);
+      file.cold.release(start, start + sizeBytes);
     }
     const allocator = new FrameAllocator(parts);
     const placer = new ExtentPlacer(parts, allocator);
@@ -268,8 +268,8 @@ export class WalStore implements LogStore {
     if (this.#nextLogId >= U32_MAX) throw noLogIds();
     if (this.#logs.has(name)) throw new LogExistsError(`A log named ${name} already exists.`);
     const { records } = this.#commit.filling;
-    const gone = this.#deletions.unlogged(name);
-    if (gone !== undefined) records.push({ kind: "deleted", logId: gone });
+    const deletedId = this.#deletions.unlogged(name);
+    if (deletedId !== undefined) records.push({ kind: "deleted", logId: deletedId });
     const durability = options.durability ?? null;
     const logId = this.#nextLogId++;
     records.push({ kind: "created", logId, name, durability });
@@ -282,7 +282,7 @@ export class WalStore implements LogStore {
     if (entry !== undefined) this.#logs.delete(name);
     await this.#deletions.finish(name, {
       begun: entry === undefined ? null : this.#delete(name, entry),
-      sync: () => this.#reserve.watch("vital", this.#commit.sync()),
+      sync: () => this.#reserve.watch("critical", this.#commit.sync()),
     });
   }
 
@@ -298,8 +298,8 @@ export class WalStore implements LogStore {
   // Methods called by `WalLog`.
 
   append(log: WalLog, batch: RecordBatch, waiter: AppendWaiter): void {
-    const refusal = this.#refusal(log, batch);
-    if (refusal !== null) return rejectLater(waiter, refusal);
+    const rejection = this.#rejection(log, batch);
+    if (rejection !== null) return rejectLater(waiter, rejection);
     const position = log.endPosition;
     if (batch.count === 0) return resolveLater(waiter, position);
     const payloadBytes = payloadBytesOf(batch);
@@ -379,19 +379,19 @@ export class WalStore implements LogStore {
       }
       // Records that moved during or after the synced cycle are durable only in the journal, so sync again.
       if (log.extentsSyncedPosition < position) continue;
-      const cut = await this.reader.pointAt(log, position);
+      const truncation = await this.reader.pointAt(log, position);
       if (log.changes !== changes) continue;
-      const lastExtent = log.extents[cut.extentIndex];
+      const lastExtent = log.extents[truncation.extentIndex];
       const lastControl = lastExtent === undefined || lastExtent.lastControl < 0
         ? -1
-        : await this.reader.lastControlFrame(log, lastExtent, cut.point.position);
+        : await this.reader.lastControlFrame(log, lastExtent, truncation.point.position);
       // Retry if appends arrived in the meantime, because they must be written first. ⛔ Also retry after a concurrent
       // truncation or trim. It may have freed the extents found here, and this truncation would restore them to the log.
-      const isStill = !this.#isClosed && log.changes === changes && !log.isDirty &&
+      const isUnchanged = !this.#isClosed && log.changes === changes && !log.isDirty &&
         log.endPosition === log.extentsWritten.position &&
-        log.extents[cut.extentIndex] === lastExtent && !log.isClosed;
-      if (!isStill) continue;
-      return await this.#truncateLogTail(log, { ...cut, lastControl });
+        log.extents[truncation.extentIndex] === lastExtent && !log.isClosed;
+      if (!isUnchanged) continue;
+      return await this.#truncateLogTail(log, { ...truncation, lastControl });
     }
   }
 
@@ -410,20 +410,20 @@ export class WalStore implements LogStore {
       const { point, extentIndex } = await this.reader.pointAt(log, position);
       this.#mustTakeChanges(log);
       if (log.changes !== changes) continue;
-      if (point.position <= log.start.position) return; // another trim was faster
-      // The extents may have changed while the disk was read. New extents, laid out and not written yet,
-      // may follow the written ones. The position is in none of those before them.
-      const isStill = log.extentAt(position) === extentIndex ||
+      if (point.position <= log.start.position) return; // A concurrent trim finished first.
+      // The extents may have changed during the read. Extents that are allocated but not yet written may follow the
+      // written ones, so a position at the written end may no longer map to the extent that was found.
+      const isUnchanged = log.extentAt(position) === extentIndex ||
         position === log.extentsWritten.position || position === log.writtenPosition;
-      if (isStill) return await this.#trimHead(log, point);
-      // A cycle is changing them. Without this wait the loop would block everything else.
+      if (isUnchanged) return await this.#trimHead(log, point);
+      // A cycle is modifying the extents. Wait for it, or this loop would block the event loop.
       await this.#commit.inFlightDone();
     }
   }
 
   /**
-   * Begins this process's journal epoch. Nothing may be appended before. If the disk is full, the first
-   * append that finds room begins it. Until then reads work and appends are refused.
+   * Starts this process's journal epoch. Must be called before the first append. If the disk is full, the epoch starts
+   * with the first append that finds free space. Until then, reads succeed and appends are rejected.
    *
    * @throws {DiskError}
    */
@@ -445,7 +445,7 @@ export class WalStore implements LogStore {
     this.#commit.filling.rejectLog(state, new LogClosedError(`Log ${name} was deleted.`));
     this.#commit.filling.dropLog(state);
     this.#reserve.criticalLogs.delete(state);
-    if (state.cold === null) this.#cold.thaw(state);
+    if (state.cold === null) this.#cold.makeWarm(state);
     else await this.#cold.loadDeletedCold(state);
     await this.#commit.inFlightDone();
     this.#mustNotHaveFailed();
@@ -454,13 +454,13 @@ export class WalStore implements LogStore {
     filling.records.push({ kind: "deleted", logId: state.id });
     this.#deletions.markLogged(name, state.id);
     this.#release(filling, state.extents.splice(0));
-    await this.#reserve.watch("vital", this.#commit.sync());
+    await this.#reserve.watch("critical", this.#commit.sync());
   }
 
   #add(image: LogImage): WalLog {
     const { files } = this.#parts;
     const { durability } = this.#identity;
-    const isCriticalLog = this.#reserve.shareOf(image.name, false) === "vital";
+    const isCriticalLog = this.#reserve.shareOf(image.name, false) === "critical";
     const log = new WalLog(image, { durability, files, isCriticalLog, store: this });
     this.#logs.set(image.name, log);
     if (isCriticalLog) this.#reserve.criticalLogs.add(log);
@@ -468,7 +468,7 @@ export class WalStore implements LogStore {
     return log;
   }
 
-  #refusal(log: WalLog, batch: RecordBatch): Error | null {
+  #rejection(log: WalLog, batch: RecordBatch): Error | null {
     if (this.#commit.failure !== null) return this.#commit.failure;
     if (log.isClosed || this.#isClosed) return new LogClosedError(`Log ${log.name} is closed.`);
     if (log.isSealed) return new LogClosedError(`Log ${log.name} is sealed.`);
@@ -477,25 +477,25 @@ export class WalStore implements LogStore {
     const { batchBytesMax: bytesMax } = this.#parts.limits;
     if (bytes > bytesMax) {
       return new TooLargeError(
-        `A batch of ${bytes} bytes, 4 of them for each record's length, is over the limit of ` +
-          `${bytesMax}. Append it in parts.`,
+        `A batch of ${bytes} bytes (including a 4-byte length per record) exceeds the limit of ` +
+          `${bytesMax}. Split it into smaller batches.`,
       );
     }
-    return this.#reserve.refusal(log.name, batch);
+    return this.#reserve.rejection(log.name, batch);
   }
 
   async #truncateLogTail(
     log: LogState,
-    cut: { point: LogPoint; extentIndex: number; usedBytes: number; lastControl: number },
+    truncation: { point: LogPoint; extentIndex: number; usedBytes: number; lastControl: number },
   ): Promise<void> {
-    const { point, extentIndex, usedBytes, lastControl } = cut;
+    const { point, extentIndex, usedBytes, lastControl } = truncation;
     log.changes++;
     log.isSealed = false;
-    this.#cold.thaw(log);
-    this.#parts.mark.keep(log);
+    this.#cold.makeWarm(log);
+    this.#parts.mark.preserve(log);
     this.#eraser.recordTruncation(log);
     const { filling } = this.#commit;
-    // A cut at the very beginning of an extent leaves nothing of it.
+    // A truncation at the start of an extent removes the entire extent.
     const kept = usedBytes === 0 ? extentIndex : extentIndex + 1;
     this.#release(filling, log.extents.splice(kept));
     const { tail } = log;
@@ -504,16 +504,16 @@ export class WalStore implements LogStore {
       if (usedBytes > 0) {
         tail.usedBytes = tail.laidOutBytes = usedBytes;
         tail.lastControl = tail.laidOutControl = lastControl;
-        tail.index?.cut(point.position);
+        tail.index?.truncate(point.position);
       }
-      // Frames after the cut are still valid. The extent must end here, so that nobody accepts them.
+      // Frames after the truncation point still have valid checksums. Shrink the extent so that no scan accepts them.
       tail.sizeBytes = tail.usedBytes;
       tail.markTailStale();
       const start = tail.start + tail.range.length;
       const length = before.length - tail.range.length;
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
     }
-    log.cutAt(point);
+    log.truncateAt(point);
     log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
     filling.records.push({
       kind: "tailTruncated",
@@ -530,8 +530,8 @@ export class WalStore implements LogStore {
   async #trimHead(log: LogState, point: LogPoint): Promise<void> {
     const { filling } = this.#commit;
     log.changes++;
-    this.#cold.thaw(log);
-    this.#parts.mark.keep(log);
+    this.#cold.makeWarm(log);
+    this.#parts.mark.preserve(log);
     const isAll = point.position === log.extentsWritten.position &&
       log.laidOut.position === point.position;
     const keptFrom = isAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
@@ -550,7 +550,7 @@ export class WalStore implements LogStore {
   #release(cycle: Cycle, extents: Extent[]): void {
     this.#eraser.recordDeletion();
     for (const extent of extents) {
-      extent.isGone = true;
+      extent.isFreed = true;
       cycle.releases.push(extent.range);
     }
   }
@@ -560,7 +560,7 @@ export class WalStore implements LogStore {
     return { ...this.#identity, nextLogId: this.#nextLogId, logs, coldList: this.#cold.image };
   }
 
-  /** Takes over records that recovery found only in the journal. */
+  /** Registers the records that recovery found only in the journal. */
   #adopt(log: LogState, data: readonly DataRecords[]): void {
     const { journaled } = this.#parts;
     for (const records of data) {
@@ -570,7 +570,7 @@ export class WalStore implements LogStore {
       const frame = journaled.newFrame({ ...held, payloadBytes: payloadBytesOf(records)! });
       journaled.add(log, frame, true);
     }
-    log.takeBack(); // its end is behind them
+    log.rollBackUnwritten(); // Sets the log's end to its written end, which now includes these records.
   }
 
   async #close(): Promise<void> {
@@ -584,15 +584,15 @@ export class WalStore implements LogStore {
       if (failure === null) {
         await this.#moveAllToExtents().catch(() => {});
       }
-      // ⛔ Also after a failure: records that move may still need a new file, and the disk may be closed next.
+      // ⛔ Wait even after a failure. A move in progress may still create a file, and the disk may be closed next.
       await this.#commit.idle();
       this.#commit.stop();
       await this.#checkpoints.idle();
       if (failure !== null) return;
-      // ⛔ A clean directory says that nothing is missing, so everything must be synced before.
+      // ⛔ The clean flag guarantees that no data is missing, so all files must be synced first.
       this.#mustNotHaveFailed();
       await this.#commit.syncDirtyFiles();
-      // If some records are only in the journal, the directory is not clean: the next start reads them there.
+      // If records remain only in the journal, the shutdown is not clean, because the next start must replay them.
       if (this.#commit.journaled.bytes === 0) await this.#markClean();
     } finally {
       await this.reader.close();
@@ -601,7 +601,7 @@ export class WalStore implements LogStore {
     }
   }
 
-  /** Moves all journaled records to their logs' extents, as far as there is room. */
+  /** Moves journaled records to their logs' extents until none remain or the disk is full. */
   async #moveAllToExtents(): Promise<void> {
     await this.#commit.sync();
     for (let before = Infinity; this.#commit.journaled.bytes < before;) {
@@ -611,28 +611,28 @@ export class WalStore implements LogStore {
       this.#mustNotHaveFailed();
       this.#commit.moveSomeToExtents(this.#parts.limits.cycleMoveBytesMax);
       await this.#commit.filling.done();
-      // The records move beside the cycle, and that takes longer.
+      // The move runs concurrently with the cycle, and finishes later.
       await this.#commit.inFlightDone();
     }
   }
 
-  /** If there is no room for the checkpoint, the next start recovers as after a kill. */
+  /** Writes a clean checkpoint. If the disk is full, the next start runs crash recovery instead. */
   async #markClean(): Promise<void> {
     try {
       await this.#checkpoints.writeClean();
     } catch (error) {
       if (!isNoSpace(error)) throw error;
-      this.#parts.logger.log("warn", "the disk is full: the directory can't be marked clean");
+      this.#parts.logger.log("warn", "disk is full; the next start will run crash recovery");
     }
   }
 
-  /** A log can't be cut, trimmed or verified while the disk has no room for its extents. */
+  /** Throws if a full disk kept records out of the log's extents. Truncation, trimming and verification need them. */
   #mustBeInExtents(log: LogState, seen: { position: number; changes: number }): void {
     if (
       log.extentsWritten.position >= seen.position || log.isClosed || log.changes !== seen.changes
     ) return;
     throw new DiskFullError(
-      `Log ${log.name} can't be written to its extents: there is no room on disk. Make room first.`,
+      `Failed to write log ${log.name} to its extents: the disk is full. Free disk space and retry.`,
     );
   }
 
@@ -653,16 +653,16 @@ export class WalStore implements LogStore {
 
 function noLogIds(): DiskFullError {
   return new DiskFullError(
-    `This data directory has used its ${WRITABLE_LOG_ID_MAX} log ids. Move its data to a new directory.`,
+    `This data directory has exhausted its ${WRITABLE_LOG_ID_MAX} log ids. Move its data to a new directory.`,
   );
 }
 
-/** Tens of thousands of logs are asked for their damage regularly. */
+/** Shared empty result. It avoids allocations when `damage` is polled for tens of thousands of logs. */
 const UNDAMAGED: readonly CorruptRange[] = [];
 
-/** {@link Log} of a store on a disk. It is one object with its state: an append touches no other. */
+/** Implements {@link Log}. It extends {@link LogState}, so that an append touches only one object per log. */
 class WalLog extends LogState implements Log {
-  /** It may use all of the reserve. */
+  /** Whether the log may use all of the reserved space. */
   readonly isCriticalLog: boolean;
   readonly #store: WalStore;
 

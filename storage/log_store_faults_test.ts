@@ -17,17 +17,17 @@ const decoder = new TextDecoder();
 
 const NAMES = ["a", "b", "c"];
 const ROUNDS = 40;
-/** More calls of one kind than the workload makes. */
+/** An upper bound on the workload's calls of one kind. */
 const CALLS_MAX = 2000;
 
-/** Creates a log, fills some files and deletes it, so that the files are deleted, too. */
+/** Creates a log that fills several files, and deletes it so that the files are also deleted. */
 async function createAndDelete(store: LogStore): Promise<void> {
   const log = store.get("passing") ?? store.create("passing");
   for (let index = 0; index < 4; index++) await log.append(batchOf(new Uint8Array(30_000)));
   await store.delete("passing");
 }
 
-/** Appends to three logs. Returns the acknowledged texts by log. */
+/** Appends to three logs. Returns the acknowledged entries by log. */
 async function work(store: LogStore): Promise<Map<string, string[]>> {
   const acknowledged = new Map<string, string[]>(NAMES.map((name) => [name, []]));
   for (const name of NAMES) if (store.get(name) === undefined) store.create(name);
@@ -44,7 +44,7 @@ async function work(store: LogStore): Promise<Map<string, string[]>> {
   return acknowledged;
 }
 
-/** Checks that all acknowledged texts are there, in order. Refused ones may be there, once. */
+/** Checks that all acknowledged entries are present and in order. Rejected ones may be present at most once. */
 async function check(store: LogStore, acknowledged: Map<string, string[]>): Promise<void> {
   for (const [name, expected] of acknowledged) {
     const log = store.get(name);
@@ -55,21 +55,21 @@ async function check(store: LogStore, acknowledged: Map<string, string[]>): Prom
   }
 }
 
-Deno.test("LogStore keeps records after a refused append, and none of the refused ones", async () => {
+Deno.test("LogStore retains records after a rejected append, but none of the rejected ones", async () => {
   const large = (text: string) =>
     batchOf(encoder.encode(text.repeat(TINY_LIMITS.extentWriteBytesMin)));
-  // The seed decides what a refused write leaves on disk: nothing, all, or a part.
+  // The seed determines whether a failed write leaves none, all or part of its data on disk.
   for (let seed = 1; seed <= 20; seed++) {
     for (const next of ["log", "other"]) {
       const drive = newDrive({ seed });
       const store = await open(drive);
       store.create("other");
       const log = store.create("log");
-      // The third one leaves room in its extent.
+      // The third record leaves free space in its extent.
       for (let index = 0; index < 3; index++) await log.append(large("a"));
       drive.fail({ op: "write", code: "NoSpace" });
       await assert.rejects(log.append(large("b")), DiskFullError);
-      // Goes to the journal, with the position of the refused record.
+      // This goes to the journal, at the position of the rejected record.
       await store.get(next)!.append(batchOf(encoder.encode("c")));
       drive.crash("lost");
       const again = await open(drive);
@@ -113,10 +113,10 @@ for (const [op, code, step = 0] of FAULTS) {
         });
         const acknowledged = store === null ? new Map<string, string[]>() : await work(store);
         if (store !== null && store.failure === null) await check(store, acknowledged);
-        // If the fault was never met, all calls have been tried.
+        // If the fault never triggered, all calls have been covered.
         struck = drive.clearFaults() === 0;
         if (restart === "process") {
-          // A new process takes over what the page cache has, and appends more.
+          // A new process inherits the page cache, and appends more.
           const second = await open(drive);
           await check(second, acknowledged);
           for (const name of NAMES) {
@@ -134,7 +134,7 @@ for (const [op, code, step = 0] of FAULTS) {
   });
 }
 
-Deno.test("LogStore refuses every append after a failed sync, even a background one", async () => {
+Deno.test("LogStore rejects every append after a failed sync, even a background one", async () => {
   for (const durability of ["each", { ms: 1 }] as const) {
     const drive = newDrive();
     const store = await open(drive, { durability });
@@ -155,7 +155,7 @@ Deno.test("LogStore refuses every append after a failed sync, even a background 
   }
 });
 
-Deno.test("LogStore accepts appends again when a full disk has room", async () => {
+Deno.test("LogStore accepts appends again when a full disk has free space", async () => {
   const drive = newDrive();
   const store = await open(drive);
   const log = store.create("log");
@@ -198,7 +198,7 @@ Deno.test("LogStore.delete() frees space on a full disk, and appends use it", as
 /** "z" */
 const FILLER = 122;
 
-/** A new drive with these files. */
+/** Returns a new drive with the given files. */
 function copyOf(files: ReadonlyMap<string, Uint8Array>): SimDrive {
   const drive = newDrive();
   for (const [name, bytes] of files) drive.putFile(name, bytes);
@@ -230,7 +230,7 @@ async function smallStore({ isClean }: { isClean: boolean }): Promise<{
 }
 
 /**
- * Opens a damaged copy and reads everything. Every entry must be as it was appended, and every missing one must be
+ * Opens a corrupted copy and reads all logs. Every entry must be unchanged, and every missing entry must be
  * reported: by an error, by `damage`, by a torn tail, or by `certain` being false.
  */
 async function mustReportLosses(
@@ -260,7 +260,7 @@ async function mustReportLosses(
   }
 }
 
-/** Reads the entries one by one and checks them. Returns how many could be read. */
+/** Reads and checks the entries one by one. Returns the number of readable entries. */
 async function readSome(log: Log, texts: readonly string[], what: string): Promise<number> {
   let got = 0;
   assert(log.endPosition <= texts.length, `${what}: ${log.name} has more than was appended`);
@@ -284,7 +284,7 @@ for (const isClean of [true, false]) {
     const { files, expected } = await smallStore({ isClean });
     for (const [name, bytes] of files) {
       for (let at = 0; at < bytes.length; at++) {
-        // Try only some of the zeroes and some bytes of the long entries.
+        // Sample the zeroes and the bytes of large entries.
         if (bytes[at] === 0 && at % 97 !== 0) continue;
         if (bytes[at] === FILLER && at % 16 !== 0) continue;
         const drive = copyOf(files);
@@ -360,8 +360,8 @@ Deno.test("LogStore loses nothing unreported after arbitrary bytes were written 
       const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
       const at = random.below(used);
       const length = 1 + random.below(random.below(2) === 0 ? 16 : 3000);
-      for (let place = at; place < Math.min(bytes.length, at + length); place++) {
-        bytes[place] = random.below(256);
+      for (let location = at; location < Math.min(bytes.length, at + length); location++) {
+        bytes[location] = random.below(256);
       }
       const drive = copyOf(files);
       drive.putFile(name, bytes);
@@ -395,7 +395,7 @@ Deno.test("openLogStore() reports the device's error if neither checkpoint can b
   await assert.rejects(open(drive), { name: "DiskError", code: "Io" });
 });
 
-Deno.test("openLogStore() refuses a directory without its checkpoints", async () => {
+Deno.test("openLogStore() rejects a directory without its checkpoints", async () => {
   const { files } = await smallStore({ isClean: true });
   const drive = copyOf(files);
   drive.loseFile("checkpoint-a");

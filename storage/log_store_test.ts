@@ -5,7 +5,7 @@ import { TINY_LIMITS } from "../tests/helpers/storage/tiny_limits.ts";
 
 const encoder = new TextEncoder();
 
-Deno.test("LogStore returns what was appended, at once and after a restart", async () => {
+Deno.test("LogStore returns appended records, immediately and after a restart", async () => {
   const drive = newDrive();
   const store = await open(drive);
   const expected: Record<string, string[]> = { a: [], b: [] };
@@ -25,7 +25,7 @@ Deno.test("LogStore returns what was appended, at once and after a restart", asy
   assert.equal(again.recovery.clean, true);
   for (const name of ["a", "b"]) assert.deepEqual(await textsOf(again.get(name)), expected[name]);
   assert.equal(await again.get("a")!.append(batchOf(encoder.encode("more"))), 400);
-  // Like a crash: the store is not closed.
+  // Simulate a crash by not closing the store.
   const third = await open(drive);
   assert.equal(third.recovery.clean, false);
   assert.deepEqual(third.recovery.torn, []);
@@ -71,7 +71,7 @@ Deno.test("Log.truncateTail() and trimHead() survive a restart", async () => {
   await store.close();
 });
 
-Deno.test("LogStore.close() waits for reads in progress, and refuses later ones", async () => {
+Deno.test("LogStore.close() waits for reads in progress, and rejects later ones", async () => {
   const drive = newDrive();
   let store = await open(drive);
   let log = store.create("log");
@@ -79,7 +79,7 @@ Deno.test("LogStore.close() waits for reads in progress, and refuses later ones"
   await store.close();
   store = await open(drive);
   log = store.get("log")!;
-  // The log has no frame index yet, so each read needs several reads of the disk.
+  // The log has no frame index yet, so each read needs several disk reads.
   const read = (position: number) => log.read(position, { maxBytes: 1 }).then(() => "read", String);
   const reads: Promise<string>[] = [];
   let isClosed = false;
@@ -113,7 +113,7 @@ Deno.test("Log.append() accepts a batch larger than an extent", async () => {
   await store.close();
 });
 
-Deno.test("Log.append() refuses a batch over the limit, and explains how it counts", async () => {
+Deno.test("Log.append() rejects a batch over the limit, and explains how its size is counted", async () => {
   const store = await open(newDrive());
   const log = store.create("log");
   const { batchBytesMax } = TINY_LIMITS;
@@ -121,12 +121,12 @@ Deno.test("Log.append() refuses a batch over the limit, and explains how it coun
   await assert.rejects(log.append(batchOf(new Uint8Array(batchBytesMax - 3))), {
     name: "TooLargeError",
     message:
-      /^A batch of 98305 bytes, 4 of them for each record's length, is over the limit of 98304/,
+      /^A batch of 98305 bytes \(including a 4-byte length per record\) exceeds the limit of 98304/,
   });
   await store.close();
 });
 
-Deno.test("LogStore.backlogged is set while many bytes wait, until drained() resolves", async () => {
+Deno.test("LogStore.backlogged is set while too many bytes are pending, until drained() resolves", async () => {
   const store = await open(newDrive());
   const log = store.create("log");
   const appends: Promise<number>[] = [];
@@ -170,7 +170,7 @@ Deno.test("Log.certain is false after a power loss without durability each, and 
   await store.close();
 });
 
-Deno.test("openLogStore() reads only what is newer than the newest checkpoint", async () => {
+Deno.test("openLogStore() reads only data written after the newest checkpoint", async () => {
   const drive = newDrive();
   let store = await open(drive);
   const log = store.create("log");
@@ -186,7 +186,7 @@ Deno.test("openLogStore() reads only what is newer than the newest checkpoint", 
   await store.close();
 });
 
-Deno.test("LogStore.delete() during a cut or an append leaves a store that opens", async () => {
+Deno.test("LogStore.delete() during a truncation or an append leaves a store that opens", async () => {
   const drive = newDrive();
   let store = await open(drive);
   let rest = store.create("rest");
@@ -211,7 +211,7 @@ Deno.test("LogStore.delete() during a cut or an append leaves a store that opens
   await store.close();
 });
 
-Deno.test("openLogStore() leaves no further files and no used space, even after many restarts", async () => {
+Deno.test("openLogStore() leaks no files and no space, even after many restarts", async () => {
   const drive = newDrive();
   let after: { names: string[]; usedBytes: number } | null = null;
   for (let round = 0; round < 60; round++) {
@@ -222,7 +222,7 @@ Deno.test("openLogStore() leaves no further files and no used space, even after 
     if (round % 3 === 0) await store.close();
     else if (round % 3 === 1) drive.crash("lost");
     const now = { names: drive.names(), usedBytes: drive.usedBytes };
-    // After a few restarts there is enough space for each further one.
+    // After a few restarts, the existing space suffices for all later ones.
     if (round === 5) after = now;
     if (after === null) continue;
     assert.deepEqual(now.names, after.names, `round ${round}`);

@@ -1,8 +1,8 @@
 /**
- * The storage engine: many logs in shared, preallocated files. One sync covers all appends
- * (spec/DESIGN.md §3). Begin with `common/types.ts`, which has the interfaces and their promises.
- * `layout/frame.ts`, `layout/catalog_record.ts` and `layout/checkpoint.ts` show the bytes on disk.
- * Uses `world/` only: callers pass in the disk and the checksum. `disk/` has the real ones.
+ * The storage engine. It stores many logs in shared, preallocated files, so that one sync covers the appends of all
+ * logs (docs/internals/storage.md). Start with `common/types.ts`, which defines the interfaces and their guarantees.
+ * `layout/frame.ts`, `layout/catalog_record.ts` and `layout/checkpoint.ts` document the on-disk format.
+ * Depends only on `world/`. Callers inject the disk and the checksum function; `disk/` has the real implementations.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Opens the store of a directory: recovers an existing one, or creates a new one.
+ * Opens the log store in a directory, either by recovering an existing store or by creating a new one.
  *
  * @module
  */
@@ -35,52 +35,50 @@ import {
 } from "./recovery/mod.ts";
 import { isNoSpace, type ReserveOptions } from "./writing/mod.ts";
 
-/** How often recovery starts again because the directory gave other bytes the second time. */
+/** Maximum number of recovery attempts. Recovery restarts if a second read of the same data returns different bytes. */
 const RECOVERIES_MAX = 3;
 
-/** The parts of the world that a store uses. */
+/** Injected dependencies of a log store. */
 export interface LogStoreWorld {
-  /** The directory. The caller closes it, after the store. */
+  /** The data directory. The caller closes it after closing the store. */
   disk: Disk;
   clock: Clock;
   random: Random;
   logger?: Logger;
-  /** CRC-32C. By default the table-driven one; the shim's is ten times as fast. */
+  /** The CRC-32C function. Defaults to the table-driven one; the native shim's is ten times as fast. */
   crc?: Crc32c;
 }
 
-/** How a store is opened. */
+/** Options of {@link openLogStore}. */
 export interface LogStoreOptions {
-  /** For logs without a durability of their own. Default: `each`. */
+  /** The default durability of logs. Default: `each`. */
   durability?: Durability;
-  /** Identifies this boot of the machine; see `Log.certain`. Default: unknown. */
+  /** The host's boot id; see `Log.certain`. Default: unknown. */
   bootId?: string;
   /**
-   * Names an empty log that is created when the power may have failed (`recovery.powerMayHaveFailed`).
-   * The argument is the durability until then. Only this start's report tells of the power loss; if the
-   * process is killed before it has found out what is missing, the next one finds this log. Delete it then.
+   * Returns the name of an empty marker log, which is created after a possible power loss (`powerMayHaveFailed`). The
+   * argument is the previous process's durability. Only one recovery reports the power loss, so the marker carries it
+   * across restarts. The caller deletes the marker once it has determined which data is missing.
    */
   powerLossMarker?: (durability: Durability) => string;
-  /**
-   * The directory is known to have a store. If its files are missing, none is created: their disk may not be mounted yet.
-   */
+  /** Fail instead of creating a new store if the files are missing, because their disk may not be mounted yet. */
   mustExist?: boolean;
-  /** Space that is held back for a full disk. Default: none. */
+  /** Disk space to reserve for use when the disk is full. Default: none. */
   reserve?: ReserveOptions;
-  /** Bounds, for tests and tuning. */
+  /** Overrides of the default limits, for tests and tuning. */
   limits?: Partial<StorageLimits>;
 }
 
 /**
  * Opens the store in a directory, or creates one in an empty directory.
  *
- * First it only reads, with a disk that can't write, until it has seen everything that the store needs. Only then it
- * writes. So whatever is missing at one start costs nothing when it is back.
+ * The disk is accessed read-only until recovery has found all required files. A start with temporarily missing files
+ * therefore loses no data.
  *
- * @throws {ForeignDirectoryError} the directory holds something else, or a newer format.
- * @throws {CorruptionError} the journal is corrupt, and the store can't be recovered without it.
- * @throws {MissingFileError} a data file is missing, too short, or another one. Nothing was changed.
- * @throws {UnstableDiskError} the directory gives different bytes when it is read again.
+ * @throws {ForeignDirectoryError} if the directory is not a log store, or has a newer format.
+ * @throws {CorruptionError} if the journal is corrupt and recovery depends on the corrupt records.
+ * @throws {MissingFileError} if a data file is missing, truncated or replaced. Nothing was changed.
+ * @throws {UnstableDiskError} if repeated reads return different data.
  * @throws {DiskError}
  */
 export async function openLogStore(
@@ -111,14 +109,13 @@ export async function openLogStore(
       recovered,
       reserve: options.reserve ?? null,
       coldRanges: checkpoint.cold.ranges(),
-      checkpoint: settled(checkpoint, recovered, { crc, bootId }),
+      checkpoint: withoutCleanFlag(checkpoint, recovered, { crc, bootId }),
     });
-    // ⛔ Only now: everything that the store needs was found, and its space is taken.
+    // ⛔ Allow changes only now that all required files were found and all extents have claimed their space.
     await files.allowChanges(disk, image.storeId);
     const { damaged, lost } = checkpoint.cold;
     if (lost.length > 0) {
-      const text =
-        "sealed logs are dropped: their records are corrupt in both copies of the cold list";
+      const text = "dropped sealed logs whose records are corrupt in both copies of the cold list";
       logger.log("error", text, { logs: lost.length });
     }
     await store.begin({ list: image.coldList, damaged, isClean: report.clean });
@@ -129,25 +126,25 @@ export async function openLogStore(
   }
 }
 
-/** Recovers the store, then writes and syncs again what no sync is known to cover. */
+/** Recovers the store, then rewrites and syncs the frames that no sync is known to cover. */
 async function recoverAndWriteBack(
   files: DataFiles,
   world: RecoveryWorld & { disk: Disk; newImage: () => StoreImage },
 ): Promise<{ checkpoint: FoundCheckpoint; recovered: Recovered }> {
   const { disk, clock, crc, newImage } = world;
   let { bootId } = world;
-  for (let round = 1;; round++) {
+  for (let attempt = 1;; attempt++) {
     const checkpoint = await readCheckpoint(disk, crc) ?? noCheckpoint(newImage(), world);
     const recovered = await recover(checkpoint, files, { ...world, bootId });
     const { report, unsyncedFrames, image } = recovered;
     if (report.clean) return { checkpoint, recovered };
     const startMs = clock.nowMs();
-    if (!report.powerMayHaveFailed) await noteDoubt(checkpoint, image, { disk, crc });
-    // A file that has only cold logs was synced before the checkpoint, and not written since.
+    if (!report.powerMayHaveFailed) await clearBootId(checkpoint, image, { disk, crc });
+    // A file that contains only cold logs was synced before the checkpoint and has not been written since.
     const written = [...files.all()].filter(({ number, sizeBytes }) =>
       sizeBytes === 0 || checkpoint.cold.bytesIn(number) < sizeBytes
     );
-    // ⛔ Before the first write to them. See spec/DECISIONS.md (15).
+    // ⛔ Drop the cached pages before the first write to these files. See docs/internals/crash-recovery.md.
     await disk.reload(written.map((file) => file.disk!));
     const bytes = await writeBack(unsyncedFrames, { disk, files, key: { crc, salt: image.salt } });
     if (bytes !== null) {
@@ -155,8 +152,8 @@ async function recoverAndWriteBack(
       report.durationMs += clock.nowMs() - startMs;
       return { checkpoint, recovered };
     }
-    if (round === RECOVERIES_MAX) throw new UnstableDiskError(round);
-    // The kernel dropped what a failed sync had left in its cache. That is like a power loss, whatever the boot id says.
+    if (attempt === RECOVERIES_MAX) throw new UnstableDiskError(attempt);
+    // The kernel evicted pages that a failed sync had left in the cache. Treat this as a power loss on any boot id.
     bootId = "";
   }
 }
@@ -170,10 +167,10 @@ function noCheckpoint(
 }
 
 /**
- * ⛔ Call it before the page cache is dropped. Acknowledged records that were never synced may have been only there, and if
- * this process ends too early, nothing else tells the next one.
+ * Clears the boot id in the checkpoint. ⛔ Call it before dropping the page cache, which may hold the only copy of
+ * acknowledged but unsynced records. If this process then crashes, the next one must assume that they are lost.
  */
-async function noteDoubt(
+async function clearBootId(
   { file }: FoundCheckpoint,
   image: StoreImage,
   { disk, crc }: { disk: Disk; crc: Crc32c },
@@ -189,10 +186,10 @@ async function noteDoubt(
 }
 
 /**
- * The newest checkpoint, to be written again. It isn't clean any more: if this start fails, the next one must not trust
- * the page cache.
+ * Returns the newest checkpoint for rewriting, with its clean flag cleared. If this start fails, the next one must not
+ * trust the page cache.
  */
-function settled(
+function withoutCleanFlag(
   { file }: FoundCheckpoint,
   { report }: Recovered,
   { crc, bootId }: { crc: Crc32c; bootId: string },

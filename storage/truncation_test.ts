@@ -12,7 +12,7 @@ function stores(): Iterable<number> {
   return withinTime(seedsFrom(), { what: "simulated stores", atLeast: 20, seconds: 1 });
 }
 
-/** Cuts a log and makes another change a little later. Returns the outcomes of both. */
+/** Truncates a log, and starts another change shortly afterwards. Returns both outcomes. */
 async function cutWhile(
   seed: number,
   change: (log: Log, random: SeededRandom) => Promise<unknown>,
@@ -33,7 +33,7 @@ async function cutWhile(
   return { log, outcomes, position };
 }
 
-Deno.test("Log.truncateTail() does not bring back what another cut removed meanwhile", async () => {
+Deno.test("Log.truncateTail() does not restore records that a concurrent truncation removed", async () => {
   for (const seed of stores()) {
     let other = 0;
     const { log, outcomes, position } = await cutWhile(seed, (log, random) => {
@@ -47,14 +47,14 @@ Deno.test("Log.truncateTail() does not bring back what another cut removed meanw
   }
 });
 
-Deno.test("Log.trimHead() leaves the start before the end if the log is cut meanwhile", async () => {
+Deno.test("Log.trimHead() keeps the start before the end during a concurrent truncation", async () => {
   for (const seed of stores()) {
     const { log } = await cutWhile(seed, (log) => log.trimHead(24));
     assert(log.startPosition <= log.endPosition, `seed ${seed}: ${log.startPosition}`);
   }
 });
 
-Deno.test("Log.truncateTail() and trimHead() work together during appends", async () => {
+Deno.test("Log.truncateTail() and trimHead() work concurrently with appends", async () => {
   for (const seed of stores()) {
     const { clock, random, drive, store } = await simulatedStore(seed);
     const log = store.create("log");
@@ -80,7 +80,7 @@ Deno.test("Log.truncateTail() and trimHead() work together during appends", asyn
 });
 
 for (const change of ["truncateTail", "trimHead", "delete"] as const) {
-  Deno.test(`LogStore.close() during a ${change}() does not make the store fail`, async () => {
+  Deno.test(`LogStore.close() during a ${change}() does not fail the store`, async () => {
     for (const seed of stores()) {
       const { clock, random, drive, store } = await simulatedStore(seed);
       const log = store.create("log");
@@ -98,7 +98,7 @@ for (const change of ["truncateTail", "trimHead", "delete"] as const) {
   });
 }
 
-/** Trims all records in the log's extents, so many disk operations after an append began. */
+/** Trims all records in the log's extents, a given number of disk operations after an append started. */
 async function trimWhileMovingToExtents(
   options: { tailBytes: number; steps: number },
 ): Promise<void> {
@@ -109,7 +109,7 @@ async function trimWhileMovingToExtents(
     await clock.settle(log.append(batchOf(new Uint8Array(bytes))));
   }
   await clock.settle(log.trimHead(1)); // moves both to the log's extents
-  // Two records in the journal only: one that may still fit into the extent, and one that doesn't.
+  // Two records only in the journal: one that may still fit into the extent, and one that does not.
   for (const bytes of [100, 900]) await clock.settle(log.append(batchOf(new Uint8Array(bytes))));
   const appended = log.append(batchOf(new Uint8Array(3000))); // moves them to the extents, too
   for (let step = 0; step < options.steps; step++) await clock.step();
@@ -125,13 +125,13 @@ async function trimWhileMovingToExtents(
   await clock.settle(store.close());
 }
 
-Deno.test("Log.trimHead() ends while later records move to a new extent", async () => {
+Deno.test("Log.trimHead() completes while later records move to a new extent", async () => {
   for (let tailBytes = 200; tailBytes < 3800; tailBytes += 200) {
     for (let steps = 0; steps < 8; steps++) await trimWhileMovingToExtents({ tailBytes, steps });
   }
 });
 
-Deno.test("Log.trimHead() is not undone by a smaller trim that began earlier and took longer", async () => {
+Deno.test("Log.trimHead() is not undone by a smaller trim that started earlier and took longer", async () => {
   const clock = new SimClock();
   const random = new SeededRandom(1);
   const drive = new SimDrive({ clock, random, latencyMs: { min: 1, max: 1 } });
@@ -140,7 +140,7 @@ Deno.test("Log.trimHead() is not undone by a smaller trim that began earlier and
   const disk = withMethods(mounted, {
     read: async (reads) => {
       const wait = held;
-      held = null; // the first one only
+      held = null; // Blocks only the first one.
       await mounted.read(reads);
       await wait;
     },

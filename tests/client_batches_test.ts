@@ -8,7 +8,7 @@ import { decodeBatches, encodeBatch } from "../client/record_batch.ts";
 
 const START = { offset: 0, partition: 0 };
 
-Deno.test("encodeBatch() and decodeBatches() agree with the server on any messages", () => {
+Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitrary messages", () => {
   const bytes = fc.option(fc.uint8Array({ maxLength: 200 })), plain = { noNullPrototype: true };
   const message = fc.record({
     timestampMs: fc.integer({ min: 0, max: 2 ** 45 }),
@@ -22,14 +22,14 @@ Deno.test("encodeBatch() and decodeBatches() agree with the server on any messag
     checkProducedBatch(batch, crc32cByTables);
     const expected = messages.map((each, offset) => ({ ...each, offset }));
     assert.deepEqual([...readMessages(batch)], expected);
-    // With gaps, as after compaction.
+    // Add offset gaps, as compaction does.
     const compacted = expected.map((each) => ({ ...each, offset: 2 * each.offset, partition: 0 }));
     const stored = encodeByServer(compacted, { leaderEpoch: 0, crc32c: crc32cByTables });
     assert.deepEqual(decodeBatches(stored, START), { messages: compacted, unreadable: [] });
   }));
 });
 
-Deno.test("decodeBatches() reports the rest of a corrupt batch, and accepts any bytes", () => {
+Deno.test("decodeBatches() reports the remainder of a corrupt batch, and tolerates arbitrary bytes", () => {
   const batch = producedBatch({ values: ["a", "b", "c"] });
   batch[69] = 100; // the length of the second record
   const { messages, unreadable } = decodeBatches(batch, START);
@@ -41,7 +41,7 @@ Deno.test("decodeBatches() reports the rest of a corrupt batch, and accepts any 
   }));
 });
 
-Deno.test("decodeBatches() reports a message with more headers than a node would read", () => {
+Deno.test("decodeBatches() reports a message that exceeds the node's header limit", () => {
   const headers = Array(10_001).fill({ name: "", value: null });
   const producer = { producerId: 1n, epoch: 0, sequence: 0 };
   const batch = encodeBatch([recordOf({ value: null, headers }, 0)], producer);

@@ -1,9 +1,9 @@
 /**
- * `deno task coverage [FOLDER…]`: runs the unit tests, and prints the line coverage of each part. With folders it runs
- * only their tests, and reports only their code. The lcov and HTML reports are in `.cache/coverage/`.
+ * `deno task coverage [DIRECTORY…]` runs the unit tests, and prints the line coverage by component. Arguments limit
+ * both the tests and the report to those directories. The lcov and HTML reports are written to `.cache/coverage/`.
  *
- * Simulations and tests of real processes don't count. Deno reports only files that a test has loaded, so the summary
- * also counts the others.
+ * Simulations and multi-process tests are excluded. Deno reports only files that a test has loaded, so the summary also
+ * prints the number of unreported files.
  *
  * @module
  */
@@ -28,7 +28,7 @@ async function deno(...args: string[]): Promise<boolean> {
   return (await new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).spawn().status).success;
 }
 
-/** Returns the line counts by path from the repository's root. */
+/** Returns the line counts by path, relative to the repository root. */
 function parseLcov(text: string): Map<string, Lines> {
   return new Map(
     text.split("end_of_record").slice(0, -1).map((record) => {
@@ -53,7 +53,7 @@ function summaryOf(folder: string, covered: ReadonlyMap<string, Lines>): string 
 
 async function main(args: readonly string[]): Promise<number> {
   if (args.some((arg) => arg.startsWith("-"))) {
-    console.error("usage: deno task coverage [FOLDER…]");
+    console.error("usage: deno task coverage [DIRECTORY…]");
     return 2;
   }
   const folders = args.length > 0 ? args.map((arg) => relative(ROOT, arg)) : PARTS;

@@ -1,10 +1,10 @@
 /**
- * Runs programs under a real memory limit: a cgroup of version 1 or 2. It needs write access to the cgroup file system.
+ * Runs programs under a real memory limit, with cgroup v1 or v2. It needs write access to the cgroup file system.
  *
  * @module
  */
 
-/** Mount points, and the files of each version. */
+/** The mount point and file names of each cgroup version. */
 const VERSIONS = [
   {
     root: "/sys/fs/cgroup/memory",
@@ -36,7 +36,7 @@ export class MemoryCgroup {
     this.#version = version;
   }
 
-  /** Returns `null` if this machine doesn't allow it. */
+  /** Creates a cgroup. Returns `null` if the host doesn't allow it. */
   static create(limitBytes: number): MemoryCgroup | null {
     for (const version of VERSIONS) {
       const path = `${version.root}/walrus-test-${crypto.randomUUID()}`;
@@ -58,7 +58,7 @@ export class MemoryCgroup {
     return ["sh", "-c", 'echo $$ > "$0" && exec "$@"', `${this.#path}/cgroup.procs`, ...command];
   }
 
-  /** Highest usage so far, in bytes. It includes the page cache, which the kernel shrinks at the limit. */
+  /** Peak usage, in bytes. It includes the page cache, which the kernel reclaims at the limit. */
   get peakBytes(): number {
     return Number(this.#read(this.#version.peak));
   }
@@ -68,12 +68,12 @@ export class MemoryCgroup {
     return this.#field("memory.stat", this.#version.anonymous);
   }
 
-  /** Number of processes that the kernel has killed at the limit. */
+  /** Number of OOM kills in this cgroup. */
   get oomKills(): number {
     return this.#field(this.#version.events, "oom_kill");
   }
 
-  /** Call it after the processes have ended. */
+  /** Removes the cgroup. Call it after its processes have exited. */
   remove(): void {
     Deno.removeSync(this.#path);
   }

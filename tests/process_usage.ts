@@ -1,21 +1,21 @@
 /**
- * What a process uses, as Linux counts it.
+ * Reads the CPU and memory usage of processes from Linux's `/proc`.
  *
  * @module
  */
 
-/** The unit of the times in `/proc`, in microseconds. */
+/** Duration of a clock tick in `/proc`, in microseconds. */
 const TICK_US = 10_000;
 const BYTES_PER_KB = 1024;
-/** `PF_KTHREAD`, among the flags of a process. */
+/** The process flag `PF_KTHREAD`. */
 const KERNEL_THREAD = 0x200000;
 
-/** The processor time of all threads of a process since its start, in microseconds. */
-export function processorUsOf(pid: number): number {
+/** Returns the total CPU time of all threads of a process, in microseconds. */
+export function cpuTimeUsOf(pid: number): number {
   return usedUsOf(statOf(pid));
 }
 
-/** The same for its first thread, which in a node serves the clients. */
+/** Returns the CPU time of a process's main thread, in microseconds. In a node, that thread serves the clients. */
 export function mainThreadUsOf(pid: number): number {
   return usedUsOf(statOf(`${pid}/task/${pid}`));
 }
@@ -24,21 +24,21 @@ function usedUsOf(fields: readonly number[]): number {
   return (fields[11]! + fields[12]!) * TICK_US;
 }
 
-/** The fields of proc_pid_stat(5), from the third on. */
+/** Returns the fields of proc_pid_stat(5), starting with the third. */
 function statOf(pid: number | string): number[] {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
-  // They follow the command's name in brackets, which may have any character in it.
+  // They follow the command name, which is in parentheses and may contain any character.
   return stat.slice(stat.lastIndexOf(")") + 2).split(" ").map(Number);
 }
 
-/** Processor time of all programs but this one and those that it started, in ticks. The kernel's threads don't count. */
-export function strangersTicks(): number {
+/** Returns the CPU time of all processes except this one, its descendants and kernel threads, in ticks. */
+export function otherProcessesTicks(): number {
   const all = new Map<number, number[]>();
   for (const { name } of Deno.readDirSync("/proc")) {
     try {
       if (/^\d+$/.test(name)) all.set(Number(name), statOf(Number(name)));
     } catch {
-      // It has just ended. Then its parent has its time.
+      // The process has just exited, so its time is now accounted to its parent.
     }
   }
   const isOurs = (pid: number): boolean =>
@@ -51,20 +51,20 @@ export function strangersTicks(): number {
   return ticks;
 }
 
-/** The resident memory of a process, in bytes. */
+/** Returns the resident set size of a process, in bytes. */
 export function residentBytesOf(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]) * BYTES_PER_KB;
 }
 
-/** Processor time of the machine since its start, in ticks; `stolen`: what its host took, proc_stat(5). */
+/** Returns the host's total CPU time since boot, in ticks. `stolen` is the steal time of proc_stat(5). */
 export function machineTicks(): { all: number; stolen: number } {
   const [line] = Deno.readTextFileSync("/proc/stat").split("\n");
   const ticks = line!.split(/\s+/).slice(1, 9).map(Number);
   return { all: ticks.reduce((sum, value) => sum + value, 0), stolen: ticks[7]! };
 }
 
-/** The most resident memory that a process has had, in bytes. */
+/** Returns the peak resident set size of a process, in bytes. */
 export function peakBytesOf(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)![1]) * BYTES_PER_KB;

@@ -1,16 +1,16 @@
 /**
- * Runs a suite of tests: `deno run -A tests/run.ts SUITE`. The test tasks of `deno.json` and `.ci/run` call it.
+ * Runs a test suite: `deno run -A tests/run.ts SUITE`. The test tasks in `deno.json` and `.ci/run` call it.
  *
  * | option | meaning |
  * | ------ | ------- |
- * | `--minutes N` | starts no step after N minutes, and names the rest as not run |
- * | `--timeout N` | stops the run after N minutes; it then fails |
+ * | `--minutes N` | starts no step after N minutes, and reports the remaining steps as not run |
+ * | `--timeout N` | aborts and fails the run after N minutes |
  * | `--results FILE` | also writes the results as JSON |
  *
- * It prints a line for each step, names what was skipped and what failed, and ends with the total. Each step's output is
- * in `.cache/tests/SUITE/`. ⛔ A test that fails once fails the run: nothing is retried.
+ * It prints one line per step, then the skipped and failed tests, and finally the totals. Each step's output is written
+ * to `.cache/tests/SUITE/`. ⛔ A test that fails once fails the run: nothing is retried.
  *
- * `runner/suites.ts` has the files of each suite, and `runner/gate.ts` the steps of the gate.
+ * `runner/suites.ts` lists the files of each suite, and `runner/gate.ts` the steps of the CI gate.
  *
  * @module
  */
@@ -89,11 +89,11 @@ async function main(): Promise<boolean> {
   const run = new TestRun({
     logs: `.cache/tests/${name.replace(":", "-")}`,
     startMinutesMax: Number(values.minutes),
-    // The gate reads the results of the tasks that it calls, and shows their output.
+    // The gate parses the results of the tasks that it calls, and prints their output.
     showsOutput: name === "gate" || values.results !== undefined,
   });
   setTimeout(
-    () => run.stop(`it may take ${values.timeout} minutes`),
+    () => run.stop(`the run timed out after ${values.timeout} minutes`),
     Number(values.timeout) * 60_000,
   );
   Deno.addSignalListener("SIGINT", () => run.stop("SIGINT"));

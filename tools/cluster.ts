@@ -1,5 +1,5 @@
 /**
- * `deno task cluster`: three nodes in one terminal.
+ * `deno task cluster`: runs a three-node cluster in one terminal.
  *
  * @module
  */
@@ -12,10 +12,10 @@ const CLIENT_PORTS = [9091, 9092, 9093];
 const FOLDER = "./data";
 const USAGE = `Usage: deno task cluster
 
-Starts three nodes for clients on ports ${CLIENT_PORTS.join(", ")}, with their data in ${FOLDER}.
+Starts three nodes on client ports ${CLIENT_PORTS.join(", ")}, with their data in ${FOLDER}.
 It has no options. For nodes with other settings: deno task serve --help
 `;
-/** Within this time nodes begin to stop that got Ctrl-C from the terminal, milliseconds. */
+/** Time for nodes to react to the terminal's Ctrl-C before this process signals them. */
 const TERMINAL_MS = 1000;
 const NODE_STYLES: readonly Style[] = ["cyan", "magenta", "yellow"];
 
@@ -26,9 +26,9 @@ async function main([word]: readonly string[], output: Output): Promise<number> 
   return isHelp ? EXIT.ok : EXIT.usage;
 }
 
-/** Runs until Ctrl-C, or until all nodes have ended. Returns the exit code. */
+/** Runs until Ctrl-C, or until all nodes have exited. Returns the exit code. */
 async function runCluster(output: Output): Promise<number> {
-  /** Numbers of the nodes that stop. A second signal would end them at once. */
+  /** Ids of the nodes that are shutting down. A second signal would terminate them immediately. */
   const stopping = new Set<number>();
   const cluster = new LocalCluster({
     folder: FOLDER,
@@ -41,7 +41,7 @@ async function runCluster(output: Output): Promise<number> {
     },
   });
   let isStopping = false;
-  // SIGHUP means that the terminal was closed. It doesn't end a node by itself.
+  // SIGHUP means that the terminal was closed. Nodes don't exit on SIGHUP, so stop them explicitly.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     Deno.addSignalListener(signal, () => {
       if (isStopping) return;
@@ -65,16 +65,16 @@ async function runCluster(output: Output): Promise<number> {
   }
   output.out(whatNext(output));
   const ends = cluster.nodes.map((node) => watch(node, () => isStopping, output));
-  return (await Promise.all(ends)).every((isGood) => isGood) ? EXIT.ok : EXIT.failure;
+  return (await Promise.all(ends)).every((isClean) => isClean) ? EXIT.ok : EXIT.failure;
 }
 
-/** Returns whether the node ended well. It may be killed: the others go on without it. */
+/** Returns whether the node exited cleanly. Being killed counts as clean, because the cluster tolerates it. */
 async function watch(node: LocalNode, isStopping: () => boolean, output: Output): Promise<boolean> {
   const exit = await node.exit;
   if (isStopping()) return exit.code === 0;
   const how = exit.signal === null ? `exit code ${exit.code}` : exit.signal;
   const id = node.options.nodeId;
-  output.out(`${output.paint("bold", `Node ${id} has ended (${how}); the others go on.`)}\n`);
+  output.out(`${output.paint("bold", `Node ${id} exited (${how}); the other nodes continue.`)}\n`);
   return exit.signal !== null;
 }
 

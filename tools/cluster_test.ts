@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 
 const CONFIG = fileURLToPath(new URL("../deno.json", import.meta.url));
 
-/** Runs a task's file, and returns its exit code and what it says. */
+/** Runs a task's script, and returns its exit code and output. */
 async function run(file: string, ...args: string[]): Promise<[number, string]> {
   const script = fileURLToPath(new URL(file, import.meta.url));
   const { code, stderr, stdout } = await new Deno.Command(Deno.execPath(), {
@@ -14,7 +14,7 @@ async function run(file: string, ...args: string[]): Promise<[number, string]> {
   return [code, new TextDecoder().decode(code === 0 ? stdout : stderr)];
 }
 
-Deno.test("deno task cluster and demo explain themselves, and start nothing for a wrong word", async () => {
+Deno.test("deno task cluster and demo print their usage, and start nothing for an invalid argument", async () => {
   for (const file of ["cluster.ts", "demo.ts"]) {
     const [code, said] = await run(file, "--help");
     strictEqual(code, 0);

@@ -1,6 +1,6 @@
 /**
- * `deno task demo [FILE…]`: sends files through a cluster that loses a node, and compares what comes back. It needs no
- * preparation.
+ * `deno task demo [FILE…]`: produces the lines of files to a local cluster, kills a node, and verifies the consumed
+ * messages. It needs no setup.
  *
  * @module
  */
@@ -28,23 +28,23 @@ import { findFreePorts, LOCAL_NODES, LocalCluster } from "./local/mod.ts";
 
 const USAGE = `Usage: deno task demo [file…]
 
-Sends the lines of these files through a cluster of three nodes in a temporary folder,
-kills a node, and compares the result. Without files, it takes the sources of Walrus.
+Sends the lines of these files through a cluster of three nodes in a temporary directory,
+kills a node, and compares the result. Without files, it uses the Walrus source code.
 `;
 const SOURCES = fileURLToPath(new URL("../server/**/*.ts", import.meta.url));
 const TOPIC = "demo";
-/** Segments that are full in the end. Leadership rotates with each. */
+/** Number of segments that the demo fills. Leadership rotates with each segment. */
 const SEGMENTS = 24;
-/** Lines that are read while others are written. The rest is read after the crash. */
-const READ_AT_ONCE_SHARE = 0.5;
+/** Fraction of the lines that is consumed while producing. The remainder is consumed after the crash. */
+const CONCURRENT_READ_FRACTION = 0.5;
 const IN_FLIGHT = 256;
-/** The nodes are on this machine, which may be busy. */
+/** A generous timeout, because the nodes share a host that may be busy. */
 const NODE_TIMEOUT_MS = 120_000;
-/** If no message comes for so long, the missing ones are lost. */
-const SILENCE_MS_MAX = 20_000;
-const PAUSE_MS = 20;
+/** If no message arrives for this long, the remaining messages count as lost. */
+const IDLE_MS_MAX = 20_000;
+const POLL_MS = 20;
 
-/** What is sent, and what came back. */
+/** Runs the scenario on a local cluster, and compares consumed messages with the input lines. */
 class Demo {
   readonly #lines: readonly Uint8Array[];
   readonly #cluster: LocalCluster;
@@ -58,38 +58,38 @@ class Demo {
 
   async run(): Promise<void> {
     const { length } = this.#lines;
-    this.#say(`Starting three nodes …`);
+    this.#printStep(`Starting three nodes …`);
     await this.#cluster.start();
     await this.#with(1, (client) => client.register(TOPIC));
-    const half = Math.ceil(length * READ_AT_ONCE_SHARE);
+    const half = Math.ceil(length * CONCURRENT_READ_FRACTION);
     await this.#timed(
       `${length} lines written through node 1, half of them read through node 2`,
       () => Promise.all([this.#write(), this.#read(2, { from: 0, to: half })]),
     );
     const leader = await this.#leader();
     const victim = this.#cluster.nodes[leader - 1]!;
-    this.#say(`Node ${leader} leads the topic: kill -9 …`);
+    this.#printStep(`Node ${leader} is the leader: kill -9 …`);
     await victim.kill();
-    await this.#timed("Another node leads it", async () => {
+    await this.#timed("Failover to another node", async () => {
       const endMs = performance.now() + NODE_TIMEOUT_MS;
-      // While the others elect a Raft leader, they may not answer.
+      // Requests may fail during the Raft election.
       while (await this.#leader().catch(() => leader) === leader) {
-        if (performance.now() > endMs) throw new FailureError("No other node takes over.");
-        await delay(PAUSE_MS);
+        if (performance.now() > endMs) throw new FailureError("Failover timed out.");
+        await delay(POLL_MS);
       }
     });
     await this.#timed(
-      `The other lines read through node ${leader % LOCAL_NODES + 1}`,
+      `Remaining lines read through node ${leader % LOCAL_NODES + 1}`,
       () => this.#read(leader % LOCAL_NODES + 1, { from: half, to: length }),
     );
     victim.start();
     await victim.ready({ timeoutMs: NODE_TIMEOUT_MS, isReady: this.#cluster.isComplete });
-    this.#say(`Node ${leader} is back.`);
+    this.#printStep(`Node ${leader} has rejoined.`);
     const extra = await this.#with(leader, (client) => client.get(TOPIC));
     if (extra !== null) this.#mustBe(length, extra);
-    this.#praise(`All ${length} lines came back, each once, in order, byte for byte.`);
+    this.#printSuccess(`All ${length} lines were received exactly once, in order, byte for byte.`);
     await this.#readLikeKafka(leader);
-    this.#praise(`A Kafka consumer reads the same ${length} messages, on the same port.`);
+    this.#printSuccess(`A Kafka consumer reads the same ${length} messages, on the same port.`);
   }
 
   async #write(): Promise<void> {
@@ -105,17 +105,20 @@ class Demo {
     await this.#with(node, async (client) => {
       let lastMs = performance.now();
       for (let at = from; at < to;) {
-        const asked = Array.from({ length: Math.min(IN_FLIGHT, to - at) }, () => client.get(TOPIC));
-        const found = (await Promise.all(asked)).filter((message) => message !== null);
+        const requests = Array.from(
+          { length: Math.min(IN_FLIGHT, to - at) },
+          () => client.get(TOPIC),
+        );
+        const found = (await Promise.all(requests)).filter((message) => message !== null);
         for (const message of found) this.#mustBe(at++, message);
         if (found.length > 0) lastMs = performance.now();
-        else if (performance.now() - lastMs < SILENCE_MS_MAX) await delay(PAUSE_MS);
-        else throw new FailureError(`Line ${at + 1} and all behind it are missing.`);
+        else if (performance.now() - lastMs < IDLE_MS_MAX) await delay(POLL_MS);
+        else throw new FailureError(`Line ${at + 1} and all later lines are missing.`);
       }
     });
   }
 
-  /** With the server's own codec: so the demonstration needs no Kafka client. */
+  /** Fetches with the server's own Kafka codec, so that the demo needs no Kafka client. */
   async #readLikeKafka(node: number): Promise<void> {
     const address = parseAddress(this.#addressOf(node))!;
     const options = { timeoutMs: NODE_TIMEOUT_MS };
@@ -124,11 +127,11 @@ class Demo {
       for (let at = 0; at < this.#lines.length;) {
         const { errorCode, records } = await kafka.fetch(TOPIC, at);
         if (errorCode !== 0 || !records?.length) {
-          throw new FailureError(`A Kafka consumer gets no message at offset ${at}: ${errorCode}.`);
+          throw new FailureError(`Kafka fetch at offset ${at} is empty (error code ${errorCode}).`);
         }
         for (const batch of batchesIn(records)) {
           for (const { offset, value } of readMessages(batch)) {
-            // A batch may begin before the offset that was asked for.
+            // A batch may start before the requested offset.
             if (offset >= at) this.#mustBe(at++, value!);
           }
         }
@@ -138,7 +141,7 @@ class Demo {
     }
   }
 
-  /** @throws {FailureError} unless it is the line that was sent. */
+  /** @throws {FailureError} if the message differs from the input line at `index`. */
   #mustBe(index: number, message: Uint8Array): void {
     const sent = this.#lines[index];
     if (sent !== undefined && Buffer.compare(sent, message) === 0) return;
@@ -151,7 +154,7 @@ class Demo {
     return this.#with(null, async (client) => (await client.state(TOPIC)).leader_node);
   }
 
-  /** @param node The one to connect to; `null`: any. */
+  /** @param node Id of the node to connect to, or `null` for any node. */
   async #with<T>(node: number | null, use: (client: WalrusClient) => Promise<T>): Promise<T> {
     const addresses = node === null ? this.#cluster.addresses : this.#addressOf(node);
     const options = { connectTimeoutMs: NODE_TIMEOUT_MS, maxInFlight: IN_FLIGHT };
@@ -170,14 +173,14 @@ class Demo {
   async #timed(what: string, work: () => Promise<unknown>): Promise<void> {
     const startMs = performance.now();
     await work();
-    this.#say(`${what}: ${((performance.now() - startMs) / 1000).toFixed(2)} s`);
+    this.#printStep(`${what}: ${((performance.now() - startMs) / 1000).toFixed(2)} s`);
   }
 
-  #say(text: string): void {
+  #printStep(text: string): void {
     this.#output.out(`${this.#output.paint("bold", "▸")} ${text}\n`);
   }
 
-  #praise(text: string): void {
+  #printSuccess(text: string): void {
     this.#output.out(`${this.#output.paint("green", text)}\n`);
   }
 }
@@ -194,7 +197,7 @@ async function linesOf(paths: readonly string[]): Promise<Uint8Array[]> {
   return lines;
 }
 
-/** Runs it in a temporary folder, which is kept only after a failure. */
+/** Runs the demo in a temporary directory, which is kept only after a failure. */
 async function main(args: readonly string[], output: Output): Promise<number> {
   if (["--help", "-h"].includes(args[0] ?? "")) {
     output.out(USAGE);

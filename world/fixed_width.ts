@@ -1,7 +1,7 @@
 /**
  * Checked conversions to fixed-width integers. ⛔ `DataView`, typed arrays, bit operators and FFI calls truncate
  * numbers silently. Every value that is written with a fixed width must therefore pass through one of these functions,
- * which `tests/house_rules/fixed_widths.ts` enforces. `ByteWriter` and the `put…` functions call them.
+ * which `tests/lint_rules/fixed_widths.ts` enforces. `ByteWriter` and the `put…` functions call them.
  *
  * A failed check is a bug. Like `assertLocal`, it fails the caller: a request fails, and a commit cycle fails its log
  * store. Validate client input earlier, and return an error.

@@ -1,4 +1,4 @@
-# The gate. tests/runner/gate.ts says what it checks.
+# The CI gate. tests/runner/gate.ts lists the checks.
 name: CI
 
 on:

@@ -1,4 +1,4 @@
-# What takes too long for each commit: more seeds, every planted bug, and the TLA+ models.
+# Checks that are too slow for every commit: more seeds, every planted bug, and the TLA+ models.
 name: Nightly
 
 on:

@@ -1,13 +1,15 @@
 /**
  * `deno task benchmarks client-pauses restarts|kills [--rounds N] [--partitions N] [--busy N] [--only PATTERN]
- * [--settle MS] [--script FILE]`: how long clients with default settings stand still, with three nodes on this machine. `restarts` stops and starts all nodes
- * in order. `kills` kills the leader of partition 0. `--script` measures another version: its `main.ts`.
+ * [--settle MS] [--script FILE]`: measures how long clients with default settings stall, on three local nodes.
+ * `restarts` performs a rolling restart. `kills` kills the leader of partition 0. `--script` takes the `main.ts` of
+ * another version to measure.
  *
- * Each producer sends the time every 10 ms, to the busy partitions in turn (default: all). Consumers read what our client has sent. A pause is
- * the longest time that any message took around a stop: until it was acknowledged, or until it was read.
+ * Each producer sends a timestamp every 10 ms, round-robin to the busy partitions (default: all). Consumers read the
+ * messages of the Walrus client. A pause is the highest latency of any message around a node stop, measured until the
+ * message is acknowledged or consumed.
  *
- * Kafka's clients (`tests/conformance/kafka/install.sh java python`) are programs with the arguments
- * `BOOTSTRAP TOPIC produce|consume PARTITIONS`. They print a line for each message: `PARTITION SENT_MS DONE_MS [ERROR]`.
+ * The Kafka clients (`tests/conformance/kafka/install.sh java python`) are programs with the arguments `BOOTSTRAP TOPIC
+ * produce|consume PARTITIONS`. They print one line per message: `PARTITION SENT_MS DONE_MS [ERROR]`.
  *
  * @module
  */
@@ -41,16 +43,17 @@ const { positionals: [kind], values: options } = parseArgs({
   },
 });
 const PARTITIONS = Number(options.partitions);
-/** Those that get messages. */
+/** Number of partitions that receive messages. */
 const BUSY = Number(options.busy ?? PARTITIONS);
 const SEND_EVERY_MS = 10;
-/** Programs have compiled their code by then, milliseconds. */
+/** Warm-up time for JIT compilation, in milliseconds. */
 const WARM_UP_MS = 3000;
-/** What is sent until so long after a node has ended counts for its pause, milliseconds. */
+/** Messages sent within this time after a node exits count toward that stop's pause, in milliseconds. */
 const AFTER_MS = 500;
 /**
- * Between the start of a node and the next stop, milliseconds. librdkafka doubles its pause before each connection to a node, up to
- * 10 s, until it has made none for so long. With less, it soon waits seconds for a node that is back.
+ * Delay between a node's start and the next stop, in milliseconds. librdkafka doubles its reconnect backoff up to 10 s,
+ * and resets it only after that long without a reconnect. With a shorter delay, it soon waits seconds for a node that
+ * has already restarted.
  */
 const SETTLE_MS = Number(options.settle);
 /** The topic that consumers read. */
@@ -70,17 +73,17 @@ const COMMANDS = {
 };
 const DECODER = new TextDecoder();
 
-/** What one client has done. */
+/** Tracks the pauses of one client. */
 class Pauses {
-  /** The longest one at each stop. */
+  /** The longest pause at each stop. */
   readonly all: number[] = [];
-  /** The same before each stop, for comparison. */
+  /** The longest pause before each stop, as a baseline. */
   readonly before: number[] = [];
   failures = 0;
-  /** When the newest message was sent that is done, for each partition. */
+  /** Send time of the newest completed message, per partition. */
   readonly #newestMs: number[] = Array(BUSY).fill(0);
   #longestMs = 0;
-  /** When a message was sent that failed, if none has succeeded since, for each partition. */
+  /** Send time of a failed message that no successful one has followed, per partition. */
   readonly #failedMs: number[] = Array(BUSY).fill(Infinity);
 
   done(partition: number, sentMs: number, doneMs: number = Date.now()): void {
@@ -141,7 +144,7 @@ function tail(client: WalrusClient, pauses: Pauses): Disposable {
   return { [Symbol.dispose]: () => ending.abort() };
 }
 
-/** Follows the topic as the console does. A console whose own node is down has to wait for that. */
+/** Tails the topic as the console does. If the console's own node is down, it must wait for that node to restart. */
 function follow(node: LocalNode, pauses: Pauses): Disposable {
   const source = new EventSource(`http://${node.clientAddress}/v1/topics/${READ}/messages/live`);
   source.onmessage = ({ data }) => {
@@ -153,27 +156,27 @@ function follow(node: LocalNode, pauses: Pauses): Disposable {
 
 async function awaitClients(clients: Clients, sentMs: number): Promise<void> {
   for (const [name, pauses] of clients) {
-    await until(`${name} goes on`, () => Promise.resolve(pauses.hasReached(sentMs)));
+    await until(`${name} resumes`, () => Promise.resolve(pauses.hasReached(sentMs)));
   }
 }
 
 async function measure({ clientPorts, nodes, restart }: RunningCluster): Promise<void> {
   const clients: Clients = new Map();
-  /** `null`: it isn't wanted. */
+  /** Returns `null` if `--only` excludes the client. */
   const add = (name: string) =>
     new RegExp(options.only).test(name) ? clients.set(name, new Pauses()).get(name)! : null;
   const addresses = nodes.map(({ clientAddress }) => clientAddress).join();
   await using stack = new AsyncDisposableStack();
   const client = stack.use(await WalrusClient.connect(addresses));
   const topics = [READ, ...Object.keys(COMMANDS)];
-  // All topics have the same leaders: these go around by the number of partitions before.
+  // All topics get the same leaders, because leaders are assigned round-robin by the number of existing partitions.
   for (const topic of topics) {
     await client.register(topic, { partitions: PARTITIONS });
     const filler = (nodes.length - PARTITIONS % nodes.length) % nodes.length;
     if (filler > 0) await client.register(`${topic}-filler`, { partitions: filler });
   }
-  stack.use(produce(client, add("our producer")));
-  const tailed = add("our consumer");
+  stack.use(produce(client, add("Walrus producer")));
+  const tailed = add("Walrus consumer");
   if (tailed) stack.use(tail(stack.use(await WalrusClient.connect(addresses)), tailed));
   for (const [library, command] of Object.entries(COMMANDS)) {
     for (const [role, topic] of [["produce", library], ["consume", READ]] as const) {
@@ -205,7 +208,7 @@ async function measure({ clientPorts, nodes, restart }: RunningCluster): Promise
 }
 
 function report(clients: Clients): void {
-  print("| client | without a stop | median pause | longest | failed messages | all pauses |");
+  print("| client | baseline | median pause | longest | failed messages | all pauses |");
   print("| ------ | -------------- | ------------ | ------- | --------------- | ---------- |");
   for (const [name, { all, before, failures }] of clients) {
     const times = [median(before), median(all), Math.max(...all)].map((ms) => `${ms} ms`);
@@ -213,7 +216,7 @@ function report(clients: Clients): void {
   }
 }
 
-if (kind !== "restarts" && kind !== "kills") throw new Error("Say restarts or kills.");
-// A node that returns gets its share to lead again before the next stop.
+if (kind !== "restarts" && kind !== "kills") throw new Error("Expected restarts or kills.");
+// Rebalance leadership quickly, so that a restarted node leads partitions again before the next stop.
 const environment = { WALRUS_BALANCE_AFTER_MS: "300", WALRUS_MONITOR_CHECK_MS: "300" };
 await withCluster(environment, measure, options.script ? { script: options.script } : {});

@@ -1,7 +1,8 @@
 /**
- * `deno task benchmarks failover [NAME …] [--json] [--other FILE]`: measures three nodes on this machine: how long a
- * topic is unavailable when its leader dies, is cut off (`cuts`, as root) or its segment is full, and the rates with three
- * nodes, with two, and of empty polls. `--other` compares these polls with those of another version: its `main.ts`.
+ * `deno task benchmarks failover [NAME …] [--json] [--other FILE]`: measures three local nodes. It reports how long a
+ * topic is unavailable after a leader crash, a network partition (`cuts`, requires root) or a rollover. It also reports
+ * the throughput with three nodes and with two, and the rate of empty polls. `--other` takes the `main.ts` of another
+ * version, and compares the poll rates.
  *
  * @module
  */
@@ -13,9 +14,8 @@ import { type BenchPlan, runBench } from "../../cli/bench/bench.ts";
 import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { median } from "../peers/wire/median.ts";
-import { processorUsOf, residentBytesOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf, residentBytesOf } from "../../tests/process_usage.ts";
 import {
-  askOnce,
   connectKafka,
   drainTopic,
   metricsOf,
@@ -23,6 +23,7 @@ import {
   pause,
   RawClient,
   registerTopics,
+  requestOnce,
   type RunningCluster,
   stateOf,
   until,
@@ -41,7 +42,7 @@ const ROLLOVERS = 50;
 const ROLLOVER_ENTRIES = 200;
 const STORM_ROLLOVERS = 1000;
 const STORM_ENTRIES = 10;
-/** How often the rollovers are repeated, to distinguish growth from noise. */
+/** Number of repetitions of the rollover load, to distinguish growth from noise. */
 const STORM_MARKS = 3;
 const STORM_DEPTH = 8;
 const WARM_UP_ENTRIES = 200;
@@ -51,12 +52,12 @@ const GET_SECONDS = 5;
 const WARM_UP_SECONDS = 3;
 const DEGRADED_ROUNDS = 6;
 const DEGRADED_SECONDS = 5;
-/** The time for a restarted node to copy what it missed, in milliseconds. */
+/** Time allowed for a restarted node to catch up, in milliseconds. */
 const CATCH_UP_MS = 5000;
-/** Time between two attempts, in milliseconds. */
+/** Retry interval, in milliseconds. */
 const RETRY_MS = 5;
 const CUT_RETRY_MS = 25;
-/** After this time the producer's node counts as dead. */
+/** Time after which the producer's node is considered down. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 2000;
 const POLLERS = 64;
@@ -68,7 +69,7 @@ type Report = Record<string, unknown>;
 
 /**
  * Measures the time from kill −9 of a segment's leader to the first acknowledgement in the next segment. The producer
- * uses another node and sends one request at a time. About a third of the kills hit the Raft leader, too.
+ * uses another node, with one request in flight. About a third of the kills also hit the Raft leader.
  */
 async function measureKills(running: RunningCluster): Promise<Report> {
   const ports = running.clientPorts;
@@ -78,8 +79,8 @@ async function measureKills(running: RunningCluster): Promise<Report> {
   for (let kill = 0; kill < KILLS; kill++) {
     await running.restart();
     await until(
-      "the topic accepts entries",
-      async () => await askOnce(ports[0]!, "PUT kills before") === "OK",
+      "the topic accepts messages",
+      async () => await requestOnce(ports[0]!, "PUT kills before") === "OK",
     );
     await pause(SETTLE_MS);
     const { leader_node: leader, current_segment: segment } = await stateOf(ports[0]!, "kills");
@@ -93,9 +94,9 @@ async function measureKills(running: RunningCluster): Promise<Report> {
     killed.signal("SIGKILL");
     for (;;) {
       await client.send("PUT kills after");
-      const answer = await client.receive(RESPONSE_TIMEOUT_MS);
+      const response = await client.receive(RESPONSE_TIMEOUT_MS);
       const nowMs = performance.now();
-      const isNext = answer === "OK" && (await stateOf(port, "kills")).current_segment > segment;
+      const isNext = response === "OK" && (await stateOf(port, "kills")).current_segment > segment;
       if (isNext) {
         gapsMs.push(nowMs - startMs);
         break;
@@ -109,13 +110,13 @@ async function measureKills(running: RunningCluster): Promise<Report> {
   return { kills: KILLS, raft_leader_too: raftLeaderToo, first_ack_ms: summary(gapsMs) };
 }
 
-/** Measures the time from kill −9 of the coordinator of groups until a commit of an offset is acknowledged again. */
+/** Measures the time from kill −9 of the group coordinator to the next successful offset commit. */
 async function measureCoordinator(running: RunningCluster): Promise<Report> {
   const ports = running.clientPorts;
   await registerTopics(ports[0]!, ["read"]);
   const partitions = [{ partitionIndex: 0, committedOffset: 0 }];
   const offsets = { groupId: "g", memberId: "", topics: [{ name: "read", partitions }] };
-  /** As a client does: asks a node for the coordinator, and commits there. Returns the coordinator; `null`: it failed. */
+  /** Finds the coordinator and commits to it, as a client does. Returns the coordinator, or `null` on failure. */
   const commit = async (port: number) => {
     const ask = async <T>(port: number, call: (client: KafkaConnection) => Promise<T>) => {
       const client = await connectKafka(port);
@@ -148,8 +149,8 @@ async function measureCoordinator(running: RunningCluster): Promise<Report> {
 }
 
 /**
- * Measures the time from a cut around a segment's leader to the first acknowledgement in the next segment. What was sent to
- * the silent node hangs, so each attempt has a connection of its own.
+ * Measures the time from the isolation of a segment's leader to the first acknowledgement in the next segment. Requests
+ * to the isolated node hang, so each attempt uses a new connection.
  */
 async function measureCuts(running: RunningCluster, network: Namespaces): Promise<Report> {
   const ports = running.clientPorts;
@@ -157,7 +158,10 @@ async function measureCuts(running: RunningCluster, network: Namespaces): Promis
   const gapsMs: number[] = [];
   for (let cut = 0; cut < KILLS; cut++) {
     for (const port of ports) {
-      await until("it accepts entries", async () => await askOnce(port, "PUT cuts x") === "OK");
+      await until(
+        "the topic accepts messages",
+        async () => await requestOnce(port, "PUT cuts x") === "OK",
+      );
     }
     await pause(SETTLE_MS);
     const { leader_node: leader } = await stateOf(ports[0]!, "cuts");
@@ -168,8 +172,8 @@ async function measureCuts(running: RunningCluster, network: Namespaces): Promis
     const attempts: Promise<unknown>[] = [];
     for (; gapMs === Infinity; await pause(CUT_RETRY_MS)) {
       attempts.push(
-        askOnce(port, "PUT cuts after").then((answer) => {
-          if (answer === "OK") gapMs = Math.min(gapMs, performance.now() - startMs);
+        requestOnce(port, "PUT cuts after").then((response) => {
+          if (response === "OK") gapMs = Math.min(gapMs, performance.now() - startMs);
         }),
       );
     }
@@ -181,8 +185,8 @@ async function measureCuts(running: RunningCluster, network: Namespaces): Promis
 }
 
 /**
- * Measures the gaps between the acknowledgements of a producer that sends one request at a time: with rollovers, and
- * without any for comparison.
+ * Measures the gaps between acknowledgements for a producer with one request in flight, with rollovers and, as a
+ * baseline, without.
  */
 async function measureRollovers(running: RunningCluster): Promise<Report> {
   const [port] = running.clientPorts as [number];
@@ -196,7 +200,7 @@ async function measureRollovers(running: RunningCluster): Promise<Report> {
     await registerTopics(quietPort, ["quiet"]);
     control = await gapsOf(quietPort, "quiet", rolling.length);
   });
-  // From the last response of a full segment to the first one of the next. Entry 0 has no gap.
+  // A rollover gap runs from the last response of a full segment to the first of the next. Message 0 has no gap.
   const between = rolling.filter((_, i) => (i + 1) % ROLLOVER_ENTRIES === 0);
   return {
     rollovers: segment - 1,
@@ -221,12 +225,12 @@ async function gapsOf(port: number, topic: string, count: number): Promise<numbe
   return gapsMs;
 }
 
-/** Measures rollovers of segments with ten entries, with a producer on each node, and how memory grows. */
+/** Measures rollovers and memory growth with segments of ten messages and a producer on each node. */
 async function measureStorm(running: RunningCluster): Promise<Report> {
   const ports = running.clientPorts;
   await registerTopics(ports[0]!, ["storm"]);
   const perNode = Math.ceil(STORM_ROLLOVERS * STORM_ENTRIES / ports.length);
-  // Warms up, since the first segments have costs that don't recur.
+  // Warm up first, because the first segments have one-time costs.
   await Promise.all(ports.map((port, i) => produce(port, `warm-${i}`, WARM_UP_ENTRIES)));
   const marks = [await footprint(running)];
   const startMs = performance.now();
@@ -247,7 +251,7 @@ async function measureStorm(running: RunningCluster): Promise<Report> {
     lost: entries - new Set(read).size,
     duplicated: read.length - new Set(read).size,
     marks,
-    // Without the first thousand, since a process still grows to its normal size then.
+    // Exclude the first thousand, during which a process is still growing to its steady-state size.
     rss_bytes_per_segment: last.rssMib.map((mib, i) =>
       Math.round((mib - second.rssMib[i]!) * 2 ** 20 / (last.segments - second.segments))
     ),
@@ -255,7 +259,7 @@ async function measureStorm(running: RunningCluster): Promise<Report> {
   };
 }
 
-/** Sends entries on one connection, with a few requests in flight. No request may fail. */
+/** Sends messages on one connection, with a few requests in flight. All requests must succeed. */
 async function produce(port: number, name: string, count: number): Promise<void> {
   const client = await RawClient.connect(port);
   for (let i = 0; i < STORM_DEPTH; i++) await client.send(`PUT storm ${name}-${i}`);
@@ -269,7 +273,7 @@ async function produce(port: number, name: string, count: number): Promise<void>
 async function footprint(
   running: RunningCluster,
 ): Promise<{ rssMib: number[]; stateBytes: number; segments: number }> {
-  const state = await askOnce(running.clientPorts[0]!, "STATE storm");
+  const state = await requestOnce(running.clientPorts[0]!, "STATE storm");
   return {
     rssMib: running.nodes.map(({ pid }) => residentBytesOf(pid!) / 2 ** 20),
     stateBytes: state.length,
@@ -277,12 +281,12 @@ async function footprint(
   };
 }
 
-/** Runs a load. Also reports processor time, which hardly depends on other work on the machine. */
+/** Runs a load. Also reports CPU time, which is largely independent of other load on the host. */
 async function load(running: RunningCluster, plan: Partial<BenchPlan>): Promise<Report> {
   const addresses = running.nodes.filter((node) => node.isRunning)
     .map((node) => ({ host: "127.0.0.1", port: node.options.clientPort }));
   const nodes = running.nodes.flatMap(({ pid }) => pid === null ? [] : [pid]);
-  const before = { nodes: nodes.map(processorUsOf), self: processorUsOf(Deno.pid) };
+  const before = { nodes: nodes.map(cpuTimeUsOf), self: cpuTimeUsOf(Deno.pid) };
   const result = await runBench({
     ratePerSecond: null,
     withTails: false,
@@ -299,8 +303,8 @@ async function load(running: RunningCluster, plan: Partial<BenchPlan>): Promise<
     ...plan,
   }, { clock: new RealClock(), network: new RealNetwork() });
   const perMessage = (us: number) => Math.round(us / result.messages * 100) / 100;
-  const nodesUs = nodes.reduce((sum, pid, i) => sum + processorUsOf(pid) - before.nodes[i]!, 0);
-  const clientUs = processorUsOf(Deno.pid) - before.self;
+  const nodesUs = nodes.reduce((sum, pid, i) => sum + cpuTimeUsOf(pid) - before.nodes[i]!, 0);
+  const clientUs = cpuTimeUsOf(Deno.pid) - before.self;
   return {
     per_second: Math.round(result.messages_per_second),
     latency_ms: result.latency_ms,
@@ -321,8 +325,8 @@ async function measureLoad(running: RunningCluster): Promise<Report> {
 }
 
 /**
- * Measures PUT with all nodes and with one of them down, alternately, so that other work on the machine affects both.
- * Each round kills another node, which then gets time to catch up.
+ * Measures PUT alternately with all nodes and with one node down, so that other load on the host affects both cases.
+ * Each round kills a different node, and then lets it catch up.
  */
 async function measureDegraded(running: RunningCluster): Promise<Report> {
   await load(running, { seconds: WARM_UP_SECONDS, topicPrefix: "warm" });
@@ -342,12 +346,12 @@ async function measureDegraded(running: RunningCluster): Promise<Report> {
   return { rounds, ratio_percent: summary(rounds.map(({ ratio }) => 100 * ratio)) };
 }
 
-/** Connects a client that asks for news at the end of an empty partition. */
+/** Connects a client that polls at the end of an empty partition. */
 type Poller = () => Promise<{ poll: () => Promise<void>; close: () => void }>;
 
 /**
- * Measures how often {@link POLLERS} clients are told that there is nothing new. With `--other`, a cluster of that version
- * stands beside this one, and they take turns.
+ * Measures the rate of empty polls by {@link POLLERS} clients. With `--other`, a cluster of that version also runs, and
+ * the two are measured alternately.
  */
 async function measurePolls(running: RunningCluster): Promise<Report> {
   const versions = [await pollersOf(running)];
@@ -375,7 +379,7 @@ async function measurePolls(running: RunningCluster): Promise<Report> {
   return report;
 }
 
-/** By both protocols, each at a partition's leader that leads Raft, and at one that follows. */
+/** Measures both protocols, on a partition leader that is the Raft leader and on one that is a Raft follower. */
 async function pollersOf(running: RunningCluster): Promise<Record<string, Poller>> {
   const ports = running.clientPorts;
   const topics = Array.from({ length: 2 * ports.length }, (_, i) => `polls-${i}`);
@@ -402,7 +406,7 @@ async function pollersOf(running: RunningCluster): Promise<Record<string, Poller
   return pollers;
 }
 
-/** Polls in a second. Each client has one request on its way. */
+/** Returns the polls per second. Each client has one request in flight. */
 async function rateOf(connect: Poller): Promise<number> {
   const clients = await Promise.all(Array.from({ length: POLLERS }, connect));
   const startMs = performance.now() + 100;
@@ -456,7 +460,9 @@ if (import.meta.main) {
   const out = (text: string) => Deno.stdout.writeSync(new TextEncoder().encode(`${text}\n`));
   for (const name of names) {
     const measure = MEASURES[name];
-    if (!measure) throw new Error(`${name} is none of ${Object.keys(MEASURES).join(", ")}`);
+    if (!measure) {
+      throw new Error(`Unknown case ${name}: expected ${Object.keys(MEASURES).join(", ")}`);
+    }
     report[name] = await measure();
     if (!options.json) out(`${name} ${JSON.stringify(report[name], null, 2)}`);
   }

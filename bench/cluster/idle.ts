@@ -1,35 +1,35 @@
 /**
- * `deno task benchmarks idle [SECONDS]`: measures the CPU time of idle nodes: of a single one, and of a
- * cluster of three. There are three topics with one entry each.
+ * `deno task benchmarks idle [SECONDS]`: measures the CPU time of an idle single node and of an idle three-node
+ * cluster. There are three topics with one message each.
  *
  * @module
  */
 
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { LocalNode } from "../../tools/local/local_node.ts";
-import { processorUsOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
 import { pause, registerTopics } from "../../tests/cluster/load.ts";
-import { askOnce } from "../../tests/cluster/raw_client.ts";
+import { requestOnce } from "../../tests/cluster/raw_client.ts";
 import { withCluster } from "../../tests/cluster/running_cluster.ts";
 
 const SECONDS_DEFAULT = 60;
-/** After this time a new node has connected, compiled its code and zeroed its files. */
+/** Time for a new node to connect, finish JIT compilation and zero its files. */
 const SETTLE_MS = 5000;
 const TOPICS = ["idle-a", "idle-b", "idle-c"];
 
 const seconds = Number(Deno.args[0] ?? SECONDS_DEFAULT);
 
-/** The share of one core that each process uses, in per cent. */
+/** Returns the CPU usage of each process, in percent of one core. */
 async function measure(nodes: readonly LocalNode[]): Promise<number[]> {
   await pause(SETTLE_MS);
-  const before = nodes.map(({ pid }) => processorUsOf(pid!));
+  const before = nodes.map(({ pid }) => cpuTimeUsOf(pid!));
   await pause(seconds * 1000);
-  return nodes.map(({ pid }, i) => (processorUsOf(pid!) - before[i]!) / 1e6 / seconds * 100);
+  return nodes.map(({ pid }, i) => (cpuTimeUsOf(pid!) - before[i]!) / 1e6 / seconds * 100);
 }
 
 async function fill(port: number): Promise<void> {
   await registerTopics(port, TOPICS);
-  for (const topic of TOPICS) await askOnce(port, `PUT ${topic} entry`);
+  for (const topic of TOPICS) await requestOnce(port, `PUT ${topic} entry`);
 }
 
 async function measureSingle(): Promise<number[]> {

@@ -1,6 +1,6 @@
 /**
- * `deno task benchmarks paths [NAME …]`: measures the processor time per message of each path through a
- * cluster of three, on each node. Unlike rates, processor time hardly depends on other work on the machine.
+ * `deno task benchmarks paths [NAME …]`: measures the CPU time per message on each node of a three-node cluster, for
+ * each request path. Unlike throughput, CPU time is largely independent of other load on the host.
  *
  * @module
  */
@@ -9,18 +9,18 @@
 import { type BenchPlan, runBench } from "../../cli/bench/bench.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { LOCAL_NODES } from "../../tools/local/mod.ts";
-import { processorUsOf } from "../../tests/process_usage.ts";
-import { askOnce, type RunningCluster, withCluster } from "../../tests/cluster/mod.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
+import { requestOnce, type RunningCluster, withCluster } from "../../tests/cluster/mod.ts";
 
 const SECONDS = 4;
 const SIZE_BYTES = 726;
-/** Limits so high that there is no rollover. */
+/** Segment limits that are high enough to prevent rollovers. */
 const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: "1000000000",
   WALRUS_MAX_SEGMENT_BYTES: "1000000000000",
 };
 
-/** One path: the topic, the node that gets the requests, and their kind. */
+/** A request path: the topic, the node that receives the requests, and the request type. */
 interface Path {
   name: string;
   topic: "alone" | "batches" | "replicated";
@@ -30,7 +30,7 @@ interface Path {
 
 const TOPICS = { alone: "rf=1", batches: "rf=1", replicated: "rf=3" } as const;
 
-/** In this order, since the reads need entries from the appends before them. */
+/** The order matters, because the reads need the messages of the preceding appends. */
 const PATHS: readonly Path[] = [
   { name: "put-256x1", topic: "alone", through: "leader", plan: { depth: 1 } },
   { name: "put-256x16", topic: "alone", through: "leader" },
@@ -57,18 +57,18 @@ const PATHS: readonly Path[] = [
 const wanted = Deno.args.length > 0 ? PATHS.filter(({ name }) => Deno.args.includes(name)) : PATHS;
 await withCluster(ENVIRONMENT, async (running) => {
   for (const [topic, settings] of Object.entries(TOPICS)) {
-    await askOnce(running.clientPorts[0]!, `REGISTER ${topic}-0 ${settings}`);
+    await requestOnce(running.clientPorts[0]!, `REGISTER ${topic}-0 ${settings}`);
   }
   for (const path of wanted) console.log(await measure(running, path));
 });
 
 async function measure(running: RunningCluster, path: Path): Promise<string> {
-  const state = await askOnce(running.clientPorts[0]!, `STATE ${path.topic}-0`);
+  const state = await requestOnce(running.clientPorts[0]!, `STATE ${path.topic}-0`);
   const leader: number = JSON.parse(state).leader_node;
   const other = leader % LOCAL_NODES + 1;
   const third = other % LOCAL_NODES + 1;
   const asked = path.through === "leader" ? leader : other;
-  const before = running.nodes.map(({ pid }) => processorUsOf(pid!));
+  const before = running.nodes.map(({ pid }) => cpuTimeUsOf(pid!));
   const load = Deno.loadavg()[0]!.toFixed(0);
   const result = await runBench({
     kind: "put",
@@ -86,11 +86,11 @@ async function measure(running: RunningCluster, path: Path): Promise<string> {
     ...path.plan,
   }, { clock: new RealClock(), network: new RealNetwork() });
   const spentUs = (node: number) => {
-    const us = processorUsOf(running.nodes[node - 1]!.pid!) - before[node - 1]!;
+    const us = cpuTimeUsOf(running.nodes[node - 1]!.pid!) - before[node - 1]!;
     return (us / result.messages).toFixed(2);
   };
   const rate = Math.round(result.messages_per_second).toLocaleString("en");
-  return `${path.name.padEnd(25)} ${rate.padStart(10)}/s  µs of processor a message: ` +
-    `leader ${spentUs(leader)}, the next node ${spentUs(other)}, the third ${spentUs(third)}` +
+  return `${path.name.padEnd(25)} ${rate.padStart(10)}/s  CPU µs per message: ` +
+    `leader ${spentUs(leader)}, second node ${spentUs(other)}, third node ${spentUs(third)}` +
     `  (load ${load})`;
 }

@@ -1,10 +1,10 @@
 /**
- * `deno task benchmarks sealed-reads [ROUNDS] [SCRIPT]`: several consumers read a whole sealed segment,
- * in turn through the node that holds it and through one that doesn't. Prints rates, their ratio, and the processor
- * time of both nodes.
+ * `deno task benchmarks sealed-reads [ROUNDS] [SCRIPT]`: several consumers read a complete sealed segment, alternately
+ * through the node that has the replica and through a node that forwards. Prints the throughputs, their ratio, and the
+ * CPU time of both nodes.
  *
- * All processes share this machine. So it also computes the ratio for nodes with a processor of their own each: there the
- * busiest node is the limit.
+ * All processes share one host, so the benchmark also estimates the ratio for nodes with a dedicated CPU each. In that
+ * case, the busiest node is the bottleneck.
  *
  * @module
  */
@@ -14,18 +14,18 @@ import { FetchLoad } from "../../cli/bench/fetch_load.ts";
 import { runBench } from "../../cli/bench/bench.ts";
 import { LOCAL_NODES } from "../../tools/local/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
-import { processorUsOf } from "../../tests/process_usage.ts";
-import { askOnce, pause, type RunningCluster, withCluster } from "../../tests/cluster/mod.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
+import { pause, requestOnce, type RunningCluster, withCluster } from "../../tests/cluster/mod.ts";
 
 const CONSUMERS = 8;
 const SECONDS = 2;
 const SIZE_BYTES = 726;
-/** More than nodes keep in memory. */
+/** Larger than the nodes' caches. */
 const SEGMENT_BYTES = 160_000_000;
 const TOPIC = "sealed-0";
 const CONNECT_TIMEOUT_MS = 5_000;
 
-/** Where the consumers begin: all at the segment's beginning, or each at another place. */
+/** Start offsets of the consumers: all at the segment's base offset, or each at a different offset. */
 const PATTERNS = ["together", "apart"] as const;
 
 const rounds = Number(Deno.args[0] ?? 3);
@@ -56,7 +56,7 @@ await withCluster(environment, async (running) => {
         await readAll(running, { segment, pattern, asked: asked.local }),
         await readAll(running, { segment, pattern, asked: asked.forwarded }),
       ];
-      // The first round only warms up.
+      // The first round is a warm-up.
       if (round === 0) continue;
       console.log(`${pattern} local     ${textOf(local)}`);
       console.log(`${pattern} forwarded ${textOf(forwarded)}`);
@@ -64,15 +64,15 @@ await withCluster(environment, async (running) => {
       ownRatios.push(local.askedUs / Math.max(forwarded.holderUs, forwarded.askedUs));
     }
     console.log(`${pattern}: forwarded ${listOf(ratios)} × local`);
-    console.log(`${pattern}, with a processor for each node: ${listOf(ownRatios)} × local`);
+    console.log(`${pattern}, with one CPU per node: ${listOf(ownRatios)} × local`);
   }
 }, script === undefined ? {} : { script });
 
 /** Appends until the topic's first segment is sealed. */
 async function fillSegment({ clientPorts }: RunningCluster): Promise<Segment> {
-  await askOnce(clientPorts[0]!, `REGISTER ${TOPIC} rf=1`);
+  await requestOnce(clientPorts[0]!, `REGISTER ${TOPIC} rf=1`);
   for (;;) {
-    const state = JSON.parse(await askOnce(clientPorts[0]!, `STATE ${TOPIC}`));
+    const state = JSON.parse(await requestOnce(clientPorts[0]!, `STATE ${TOPIC}`));
     const sealed = state.sealed_segments?.["1"];
     if (sealed !== undefined) return { leader: state.segment_leaders["1"], count: sealed };
     await runBench({
@@ -117,16 +117,16 @@ async function readAll(
     })
   );
   const pids = [nodes[segment.leader - 1]!.pid!, nodes[asked - 1]!.pid!, Deno.pid];
-  const before = pids.map(processorUsOf);
+  const before = pids.map(cpuTimeUsOf);
   const startMs = world.clock.nowMs();
   const running = Promise.all(loads.map((load) => load.run()));
   await pause(SECONDS * 1000);
   for (const load of loads) load.stop();
   await running;
   const seconds = (world.clock.nowMs() - startMs) / 1000;
-  const messages = loads.reduce((sum, load) => sum + load.answered, 0);
+  const messages = loads.reduce((sum, load) => sum + load.responseCount, 0);
   const [holderUs, askedUs, clientUs] = pids.map((pid, i) =>
-    (processorUsOf(pid) - before[i]!) / messages
+    (cpuTimeUsOf(pid) - before[i]!) / messages
   );
   for (const connection of connections) connection.close();
   return {
@@ -143,6 +143,6 @@ function listOf(ratios: readonly number[]): string {
 
 function textOf({ megabytesPerSecond, holderUs, askedUs, clientUs }: Measured): string {
   const rate = megabytesPerSecond.toFixed(0).padStart(5);
-  return `${rate} MB/s, µs of processor a message: holder ${holderUs.toFixed(2)}, ` +
-    `asked ${askedUs.toFixed(2)}, consumers ${clientUs.toFixed(2)}`;
+  return `${rate} MB/s, CPU µs per message: replica ${holderUs.toFixed(2)}, ` +
+    `entry node ${askedUs.toFixed(2)}, consumers ${clientUs.toFixed(2)}`;
 }

@@ -1,17 +1,17 @@
 /**
- * `deno task benchmarks tiered-reads [ROUNDS] [MEGABYTES] [DELAY_MS] [MESSAGE_BYTES]`: kcat reads a partition from offset 0, in turn
- * one on the disk and one that only the bucket has. The bucket is an S3 server behind a proxy that delays each request.
+ * `deno task benchmarks tiered-reads [ROUNDS] [MEGABYTES] [DELAY_MS] [MESSAGE_BYTES]`: kcat alternately reads a local
+ * partition and an offloaded one from offset 0. The bucket is an S3 server behind a proxy that delays each request.
  *
  * @module
  */
 
 // deno-lint-ignore-file no-console
 import { startS3Server, whyNoS3Server } from "../../tests/helpers/world/mod.ts";
-import { processorUsOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
 import { kcat } from "../../tests/cluster/kcat.ts";
 import {
-  askOnce,
   pause,
+  requestOnce,
   type RunningCluster,
   stateOf,
   withCluster,
@@ -22,7 +22,7 @@ const SEGMENT_BYTES = 64_000_000;
 const LINES: readonly string[] = Array(Math.ceil(32e6 / messageBytes)).fill(
   "x".repeat(messageBytes),
 );
-/** By default librdkafka pauses for a second whenever it has 100,000 messages or 64 MiB in hand. */
+/** By default, librdkafka stops fetching for a second whenever it has buffered 100,000 messages or 64 MiB. */
 const UNPAUSED = ["queued.min.messages=10000000", "queued.max.messages.kbytes=1000000"];
 
 await main();
@@ -40,7 +40,7 @@ async function main(): Promise<void> {
   await withCluster(environment, (running) => measure(running, proxy), { nodes: 1 });
 }
 
-/** Delays each GET, and counts them. */
+/** Delays and counts GET requests. */
 function startProxy(serverPort: number): { port: number; requests: number } {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const proxy = { port: listener.addr.port, requests: 0 };
@@ -73,8 +73,8 @@ async function measure(
   const topics = { disk: "remote_storage_enable=false", bucket: "local_retention_bytes=0" };
   const count = megabytes * 1e6 / messageBytes;
   for (const [topic, setting] of Object.entries(topics)) {
-    await askOnce(port!, `REGISTER ${topic} segment_bytes=${SEGMENT_BYTES} ${setting}`);
-    // The last sealed segment stays on the disk.
+    await requestOnce(port!, `REGISTER ${topic} segment_bytes=${SEGMENT_BYTES} ${setting}`);
+    // The last sealed segment is not offloaded.
     for (let left = count + 2.2 * SEGMENT_BYTES / messageBytes; left > 0; left -= LINES.length) {
       await kcat(port!, ["-P", "-t", topic], LINES);
     }
@@ -90,7 +90,7 @@ async function measure(
     for (const topic of Object.keys(topics)) {
       const before = {
         ms: performance.now(),
-        us: processorUsOf(node!.pid!),
+        us: cpuTimeUsOf(node!.pid!),
         requests: proxy.requests,
       };
       const options = UNPAUSED.flatMap((option) => ["-X", option]);
@@ -108,12 +108,12 @@ async function measure(
         ...options,
       ]);
       const rate = megabytes / (performance.now() - before.ms) * 1000;
-      const seconds = (processorUsOf(node!.pid!) - before.us) / megabytes / 1000;
+      const seconds = (cpuTimeUsOf(node!.pid!) - before.us) / megabytes / 1000;
       console.log(
         `${topic.padEnd(6)} ${rate.toFixed(0).padStart(5)} MB/s, ${
           proxy.requests - before.requests
         } requests, ` +
-          `${seconds.toFixed(1)} s of the node's processor for a GB`,
+          `${seconds.toFixed(1)} s of node CPU per GB`,
       );
     }
   }

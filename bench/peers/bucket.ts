@@ -1,13 +1,13 @@
 /**
- * `deno task benchmarks backup latency|highest|backlog|requests [--seconds N] [--mbps N] [--kib N]`: what `--bucket` costs.
- * The bucket is `s3_sink.ts`, over plain HTTP.
+ * `deno task benchmarks backup latency|highest|backlog|requests [--seconds N] [--mbps N] [--kib N]`: measures the
+ * overhead of `--bucket`. The bucket is `s3_sink.ts`, over plain HTTP.
  *
- * | | measures |
- * | - | ------ |
- * | `latency` | at a fixed rate, a cluster with a bucket and one without in short turns: p99, and how far the backup is behind |
- * | `highest` | the same at the highest rate |
- * | `backlog` | how fast the backup catches up with topics that join it, while no client appends |
- * | `requests` | the requests of a day, for 10, 1,000 and 10,000 partitions (`--partitions N`: only one of these) |
+ * | mode | measures |
+ * | ---- | -------- |
+ * | `latency` | p99 and backup lag at a fixed rate, alternating between clusters with and without a bucket |
+ * | `highest` | p99 and backup lag at the maximum rate |
+ * | `backlog` | how fast the backup catches up after it is enabled for existing topics, without producers |
+ * | `requests` | bucket requests per day for 10, 1,000 and 10,000 partitions (`--partitions N` selects one) |
  *
  * @module
  */
@@ -26,32 +26,32 @@ import { pause, type RunningCluster, startProgram, withCluster } from "../../tes
 import { keyedBatch } from "../../tests/helpers/records/mod.ts";
 import { s3Environment } from "../../tests/helpers/world/mod.ts";
 import {
+  cpuTimeUsOf,
   machineTicks,
   mainThreadUsOf,
   peakBytesOf,
-  processorUsOf,
 } from "../../tests/process_usage.ts";
 import { startedCluster } from "../../tests/sim/directed_cluster.ts";
 import { divide, type Samples, show, showRatio, summary } from "./comparison.ts";
 import { PausablePrograms } from "./pausable_programs.ts";
-import { withConnection } from "./wire/dialect.ts";
+import { withConnection } from "./wire/protocol.ts";
 
 const { positionals: [what = "latency"], values } = parseArgs({
   args: Deno.args,
   allowPositionals: true,
   options: {
-    /** The length of the load, in all turns of a cluster together. */
+    /** Total load duration per cluster, over all its turns. */
     seconds: { type: "string", default: "600" },
-    /** The same without a bucket. Default: `seconds`. */
+    /** Load duration for the cluster without a bucket. Default: `seconds`. */
     "seconds-without": { type: "string" },
-    /** The folder of another version, whose cluster with a bucket takes turns, too. */
+    /** Source directory of another version, which runs as an additional cluster with a bucket. */
     other: { type: "string" },
-    /** The size of a message. Each is a request, like a batch of Kafka's producers. Java's have 16 KiB by default. */
+    /** Message size. Each message is one request, like a Kafka batch (16 KiB by default in the Java producer). */
     kib: { type: "string", default: "16" },
-    /** For `latency` and `highest`. Three nodes keep two cores nearly busy, and one has a core to spare. */
+    /** For `latency` and `highest`. Three nodes nearly saturate two cores, while one node leaves a core idle. */
     nodes: { type: "string", default: "3" },
     mbps: { type: "string", default: "50" },
-    /** The backup interval. A short load needs short rounds. */
+    /** The backup interval. A short load needs short backup cycles. */
     every: { type: "string", default: "60" },
     partitions: { type: "string" },
   },
@@ -61,27 +61,27 @@ const MIB = 1024 * 1024;
 const MESSAGE_BYTES = Number(values.kib) * 1024;
 const IN_FLIGHT_MAX = 64;
 const WARM_UP_MS = 8000;
-/** The same for each turn: its connections are new. */
+/** Applies to every turn, because each turn opens new connections. */
 const TURN_WARM_UP_MS = 100;
 const TURNS_A_ROUND = 6;
-/** More than any machine takes. */
+/** A rate that no host reaches. */
 const HIGHEST_MBPS = 100_000;
 const QUANTILES = [["p50 ms", 0.5], ["p99 ms", 0.99], ["p99.9 ms", 0.999]] as const;
 const TOPICS = 6;
-/** The disks keep the messages of so many rounds. What goes before its upload would not count as late. */
+/** Local retention, in backup cycles. Data that is deleted before its upload would not count toward the backup lag. */
 const KEPT_ROUNDS = 2.5;
 const ROUNDS_A_DAY = 1440;
 const COUNTED_ROUNDS = 2;
 const SCALE = 256;
 const BATCH_OVERHEAD_BYTES = 72;
-/** Partitions, and bytes a day. */
+/** The cases to measure: number of partitions, and bytes per day. */
 const DAYS = [[10, 1e10], [1000, 1e11], [10_000, 1e12]] as const;
 const SEGMENT_BYTES = 1024 * MIB;
 const SEGMENT_DAYS = 7;
 
 const SINK = fileURLToPath(new URL("./s3_sink.ts", import.meta.url));
 
-/** A real bucket takes no processor from the nodes. This one gets only what they leave. */
+/** Runs the sink at idle priority, because a real bucket uses none of the nodes' CPU. */
 async function withSink(
   work: (endpoint: string) => Promise<void>,
   { environment, pids }: Pick<PausablePrograms, "environment" | "pids"> = {
@@ -109,8 +109,8 @@ interface Load {
 }
 
 /**
- * Sends messages at fixed times, and returns their latencies as they came. `walrus bench --rate` would keep one processor busy
- * to be punctual; a timer is up to a millisecond late.
+ * Sends messages on a fixed schedule, and returns their latencies in completion order. It uses a timer, which is up to
+ * a millisecond late, because `walrus bench --rate` would busy-wait on one CPU.
  */
 async function send(
   ports: readonly number[],
@@ -146,14 +146,14 @@ async function send(
   return latencies;
 }
 
-/** One of the clusters that take turns. */
+/** A cluster under test. */
 interface Contender {
   readonly name: "with" | "without" | "other";
-  /** The length of its load. */
+  /** Duration of its load. */
   readonly seconds: number;
 }
 
-/** A contender that is paused between its turns. */
+/** A running contender, which is suspended between its turns. */
 interface Started extends Contender, RunningCluster {
   readonly programs: PausablePrograms;
   readonly clients: readonly WalrusClient[];
@@ -161,7 +161,7 @@ interface Started extends Contender, RunningCluster {
   readonly turns: number[][];
 }
 
-/** Starts the clusters one after the other. Each is warmed up at the rate `mbps`, and paused. */
+/** Starts the clusters sequentially. Each one is warmed up at the rate `mbps`, and then suspended. */
 async function withContenders(
   [contender, ...others]: readonly Contender[],
   mbps: number,
@@ -173,9 +173,9 @@ async function withContenders(
   const use = async (running: RunningCluster) => {
     await using stack = new AsyncDisposableStack();
     const clients = await connectAll(running.nodes, stack);
-    // Retention deletes during the same part of each load.
+    // Retention is active for the same fraction of each load.
     const retentionMs = Math.round(KEPT_ROUNDS * 1000 * every * seconds / Number(values.seconds));
-    // Smaller than usual, or ten minutes would fill the disk.
+    // Smaller than the default, because ten minutes of load would otherwise fill the disk.
     const settings = { "retention.ms": retentionMs, "segment.bytes": 4 * MIB * every };
     for (let n = 0; n < TOPICS; n++) await clients[0]!.register(`t${n}`, { settings });
     await send(running.clientPorts, { mbps, seconds: 0, warmUpMs: WARM_UP_MS });
@@ -192,36 +192,36 @@ async function withContenders(
   }, programs);
 }
 
-/** Gives a cluster one turn, and returns what it has measured besides the latencies. */
+/** Runs one turn of a cluster. Returns all measurements except the latencies. */
 async function takeTurn(
   { clientPorts, clients, nodes, programs, turns }: Started,
   asked: Omit<Load, "warmUpMs">,
 ): Promise<Record<string, number>> {
   programs.resume();
   const usedUs = (of: (pid: number) => number) => usedUsOf(nodes, of);
-  const [allUs, servingUs] = [usedUs(processorUsOf), usedUs(mainThreadUsOf)];
+  const [allUs, servingUs] = [usedUs(cpuTimeUsOf), usedUs(mainThreadUsOf)];
   const beforeMs = performance.now(), ticks = machineTicks();
   const uploadedBytes = await uploadedBytesOf(clients);
-  let isDone = false, backupLagMs = 0, silent = 0;
+  let isDone = false, backupLagMs = 0, stalePartitions = 0;
   const sent = send(clientPorts, { ...asked, warmUpMs: TURN_WARM_UP_MS }).finally(() =>
     isDone = true
   );
   for (; !isDone; await Promise.race([pause(1000), sent])) {
     const metrics = await metricsOf(clients[0]!);
     backupLagMs = Math.max(backupLagMs, 1000 * (metrics["walrus_backup_lag_seconds"] ?? 0));
-    silent = Math.max(silent, metrics["walrus_backup_stale_partitions"] ?? 0);
+    stalePartitions = Math.max(stalePartitions, metrics["walrus_backup_stale_partitions"] ?? 0);
   }
   const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
   const { all, stolen } = machineTicks();
   turns.push(latencies);
   const measured = {
     "MB/s": latencies.length * MESSAGE_BYTES / MB / asked.seconds,
-    "cores of all nodes": (usedUs(processorUsOf) - allUs) / tookUs,
-    "cores of their serving threads": (usedUs(mainThreadUsOf) - servingUs) / tookUs,
-    "% of the machine that its host took": 100 * (stolen - ticks.stolen) / (all - ticks.all),
-    "memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
-    "behind, s": backupLagMs / 1000,
-    "partitions that a moment lacked": silent,
+    "CPU cores, all nodes": (usedUs(cpuTimeUsOf) - allUs) / tookUs,
+    "CPU cores, main threads": (usedUs(mainThreadUsOf) - servingUs) / tookUs,
+    "CPU steal, %": 100 * (stolen - ticks.stolen) / (all - ticks.all),
+    "peak memory per node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
+    "backup lag, s": backupLagMs / 1000,
+    "partitions missing from a restore point": stalePartitions,
     "uploaded MB/s": (await uploadedBytesOf(clients) - uploadedBytes) / tookUs,
   };
   await programs.pause();
@@ -240,19 +240,19 @@ async function uploadedBytesOf(clients: readonly WalrusClient[]): Promise<number
   );
 }
 
-/** The metrics without labels. */
+/** Returns the metrics that have no labels. */
 function metricsOf(client: WalrusClient): Promise<Record<string, number>> {
   return client.http("GET /v1/metrics");
 }
 
-/** One client for each node, until the stack is disposed of. */
+/** Connects one client per node. Disposing of the stack closes them. */
 function connectAll(nodes: RunningCluster["nodes"], stack: AsyncDisposableStack) {
   return Promise.all(
     nodes.map(async (node) => stack.use(await WalrusClient.connect(node.clientAddress))),
   );
 }
 
-/** Fills topics that aren't backed up, and lets them join. The time includes the wait for the next round. */
+/** Fills topics without a backup, and then enables it. The time includes the wait for the next backup cycle. */
 async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const clients = await connectAll(nodes, stack), client = clients[0]!;
@@ -266,7 +266,7 @@ async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
   await register(false);
   const asked = { mbps: HIGHEST_MBPS, seconds: Number(values.seconds), warmUpMs: 0 };
   const bytes = (await send(clientPorts, asked)).length * MESSAGE_BYTES;
-  const uses = { "all threads": processorUsOf, "serving threads": mainThreadUsOf };
+  const uses = { "all threads": cpuTimeUsOf, "main threads": mainThreadUsOf };
   const beforeUs = Object.values(uses).map((of) => usedUsOf(nodes, of));
   const beforeMs = performance.now();
   await register(true);
@@ -275,7 +275,7 @@ async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
     bytes / 1000 / (performance.now() - beforeMs),
   ]);
   for (const [n, [name, of]] of Object.entries(uses).entries()) {
-    show(`seconds of ${name} for a GB`, [1000 * (usedUsOf(nodes, of) - beforeUs[n]!) / bytes]);
+    show(`CPU seconds per GB, ${name}`, [1000 * (usedUsOf(nodes, of) - beforeUs[n]!) / bytes]);
   }
 }
 
@@ -283,7 +283,7 @@ function quantileOf(latencies: readonly number[], share: number): number {
   return Float64Array.from(latencies).sort()[Math.floor(share * latencies.length)]!;
 }
 
-/** Values are shown as their mean and their largest one in any turn. */
+/** Prints the mean and the maximum of each value over all turns. */
 async function compareLoads(mbps: number): Promise<void> {
   const seconds = Number(values.seconds), samples: Samples = new Map();
   const count = Math.ceil(TURNS_A_ROUND * seconds / Number(values.every));
@@ -305,7 +305,7 @@ async function compareLoads(mbps: number): Promise<void> {
     for (const name of [...samples.keys()].sort()) {
       const own = samples.get(name)!, mean = own.reduce((sum, value) => sum + value) / count;
       if (mean > 0) {
-        print(`${name.padEnd(76)} ${summary([mean])}, most ${summary([Math.max(...own)])}`);
+        print(`${name.padEnd(76)} ${summary([mean])}, max ${summary([Math.max(...own)])}`);
       }
     }
     if (mbps < HIGHEST_MBPS) showLatencies(all);
@@ -313,11 +313,11 @@ async function compareLoads(mbps: number): Promise<void> {
   });
 }
 
-/** The first cluster has no bucket. One stall of the machine can decide the p99 of all messages, but only one turn. */
+/** The first cluster has no bucket. A host stall can dominate the overall p99, but it affects only one turn. */
 function showLatencies(all: readonly Started[]): void {
   const p99sOf = ({ turns }: Started) => turns.map((turn) => quantileOf(turn, 0.99));
   for (const cluster of all) {
-    print(`p99 of each turn ${cluster.name}, ms: ${p99sOf(cluster).map(Math.round).join(" ")}`);
+    print(`p99 per turn ${cluster.name}, ms: ${p99sOf(cluster).map(Math.round).join(" ")}`);
   }
   for (const [what, share] of QUANTILES) {
     const overall = all.map(({ turns }) => quantileOf(turns.flat(), share));
@@ -326,12 +326,12 @@ function showLatencies(all: readonly Started[]): void {
       show(`${what} ${name}`, [overall[n]!]);
       if (n === 0) continue;
       show(`${what} ${name} ÷ without`, [overall[n]! / overall[0]!]);
-      show(`${what} ${name} ÷ without, turn by turn`, divide(byTurn[n], byTurn[0])!);
+      show(`${what} ${name} ÷ without, per turn`, divide(byTurn[n], byTurn[0])!);
     }
   }
 }
 
-/** Shows requests by their price: writes and lists cost twelve times as much as reads. */
+/** Prints the requests by price class. Writes and lists cost twelve times as much as reads. */
 function showRequests(name: string, counts: Record<string, number>, times: number): void {
   const sumOf = (kinds: RegExp) =>
     Object.entries(counts).reduce((sum, [kind, count]) => sum + (kinds.test(kind) ? count : 0), 0);
@@ -339,7 +339,10 @@ function showRequests(name: string, counts: Record<string, number>, times: numbe
   show(`${name}: GET, HEAD`, [times * sumOf(/^(get|head|nowMs)/i)]);
 }
 
-/** Counts the calls of some rounds, in a simulated cluster whose messages and bounds are all smaller by the same factor. */
+/**
+ * Counts the bucket calls of several backup cycles in a simulated cluster, with messages and limits scaled down
+ * equally.
+ */
 async function callsOfRounds(
   partitions: number,
   dayBytes: number,
@@ -386,9 +389,9 @@ async function callsOfRounds(
   return Object.fromEntries(calls.map(([kind, count]) => [kind, count - (before[kind] ?? 0)]));
 }
 
-/** Some rounds are counted, in which each call is one request. So is one large object of each size, of which a day has many. */
+/** Extrapolates a day from several backup cycles (one request per call) and from one large object of each size. */
 async function requests([partitions, dayBytes]: typeof DAYS[number]): Promise<void> {
-  print(`${partitions} partitions, ${dayBytes / 1e9} GB a day`);
+  print(`${partitions} partitions, ${dayBytes / 1e9} GB per day`);
   showRequests(
     "  rounds",
     await callsOfRounds(partitions, dayBytes),
@@ -397,7 +400,7 @@ async function requests([partitions, dayBytes]: typeof DAYS[number]): Promise<vo
   const pieceBytes = dayBytes / partitions;
   const segmentBytes = Math.min(SEGMENT_BYTES, SEGMENT_DAYS * pieceBytes);
   for (
-    const [name, bytes] of [["daily rewriting", pieceBytes], ["segments", segmentBytes]] as const
+    const [name, bytes] of [["daily rewrite", pieceBytes], ["segments", segmentBytes]] as const
   ) {
     await withSink(async (endpoint) => {
       const variables = s3Environment(endpoint), environment = (name: string) => variables[name];
@@ -416,4 +419,4 @@ if (what === "requests") {
 } else if (what === "latency") await compareLoads(Number(values.mbps));
 else if (what === "highest") await compareLoads(HIGHEST_MBPS);
 else if (what === "backlog") await withSink((at) => withCluster(bucketAt(at, 1), catchUp));
-else throw new Error(`Choose latency, highest, backlog or requests, not ${what}.`);
+else throw new Error(`Invalid mode ${what}: expected latency, highest, backlog or requests.`);

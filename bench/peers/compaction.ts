@@ -1,12 +1,12 @@
 /**
- * `deno task benchmarks compaction size|defaults|keys [--rounds N]`: what compaction gives, on
- * one node. Messages have a key of 16 bytes and a value of 100, and come in batches of 16 KiB, as from Java's producer.
+ * `deno task benchmarks compaction size|defaults|keys [--rounds N]`: measures the effect of compaction on one node.
+ * Messages have a 16-byte key and a 100-byte value, in batches of 16 KiB as from the Java producer.
  *
- * | | measures |
- * | - | ------ |
- * | `size` | ten million messages with 100,000 keys: what is left, and how long kcat reads it. Segments have 1 MiB |
- * | `defaults` | the same with the default settings |
- * | `keys` | how many keys fit into memory, and what a node takes for a topic with more |
+ * | mode | measures |
+ * | ---- | -------- |
+ * | `size` | compacted size and kcat's read time for ten million messages with 100,000 keys, in 1 MiB segments |
+ * | `defaults` | compacted size and read time with the default settings |
+ * | `keys` | how many keys fit in the key map, and the node's memory use for a topic with more keys |
  *
  * @module
  */
@@ -14,10 +14,10 @@
 import { parseArgs } from "node:util";
 import type { TopicState } from "../../client/wire/report_types.ts";
 import { KeyMap } from "../../server/features/compaction/mod.ts";
-import { askOnce, pause } from "../../tests/cluster/mod.ts";
+import { pause, requestOnce } from "../../tests/cluster/mod.ts";
 import { peakBytesOf, residentBytesOf } from "../../tests/process_usage.ts";
 import { type Samples, show, showRatio } from "./comparison.ts";
-import { BACKLOG, beginToCompact, compactionOf } from "./rows/compaction.ts";
+import { BACKLOG, compactionOf, startCompaction } from "./rows/compaction.ts";
 import { anyOf, fill, KEYED_BYTES, keyedBatches, withTopic } from "./topics.ts";
 import type { Server } from "./wire/server.ts";
 import { walrus } from "./wire/servers.ts";
@@ -37,11 +37,11 @@ const { key: KEY_BYTES, value: VALUE_BYTES } = KEYED_BYTES;
 const MESSAGES = 10_000_000;
 const KEYS = 100_000;
 const SMALL_SEGMENTS = { "segment.bytes": "1048576", "min.cleanable.dirty.ratio": "0.01" };
-/** A node looks for work every ten seconds. */
+/** The log cleaner checks for work every ten seconds. */
 const QUIET_MS = 11_000;
 const POLL_MS = 50;
 
-/** Returns how long that took, seconds. */
+/** Waits for compaction, and returns the elapsed seconds. */
 async function untilCompacted(server: Server): Promise<number> {
   const startMs = performance.now();
   let busyMs = startMs;
@@ -52,11 +52,11 @@ async function untilCompacted(server: Server): Promise<number> {
 }
 
 async function storedBytes({ ports: [port] }: Server, topic: string): Promise<number> {
-  const { segments }: TopicState = JSON.parse(await askOnce(port!, `STATE ${topic}`));
+  const { segments }: TopicState = JSON.parse(await requestOnce(port!, `STATE ${topic}`));
   return Object.values(segments!).reduce((sum, { bytes }) => sum + bytes!, 0);
 }
 
-/** From the start of kcat to its end. Its default settings would make it pause for up to a second. */
+/** Times a complete kcat run. Its default settings would add stalls of up to a second. */
 async function readSeconds({ ports: [port] }: Server, topic: string): Promise<number> {
   const args = ["-C", "-q", "-e", "-b", `127.0.0.1:${port}`, "-t", topic, "-p", "0", "-f", ""];
   const startMs = performance.now();
@@ -87,8 +87,10 @@ function size(own: Record<string, string>): Promise<void> {
       show("seconds after the last write", [await untilCompacted(server)]);
       const bytes = await storedBytes(server, table);
       show("left, MB", [bytes / MB]);
-      show("left ÷ the newest keys and values", [bytes / KEYS / (KEY_BYTES + VALUE_BYTES)]);
-      show("the node's folder, MB", [parseInt(await runProgram("du", ["-sB1", folder])) / MB]);
+      show("compacted size ÷ size of the latest keys and values", [
+        bytes / KEYS / (KEY_BYTES + VALUE_BYTES),
+      ]);
+      show("data directory, MB", [parseInt(await runProgram("du", ["-sB1", folder])) / MB]);
       await withTopic(server, { partitions: 1, settings: own }, async (whole) => {
         await fill(server, whole, keyedBatches(MESSAGES, anyOf(KEYS)));
         const samples: Samples = new Map([["before", []], ["after", []]]);
@@ -112,15 +114,17 @@ function keys(): Promise<void> {
   return withNode((server) =>
     withTopic(server, { partitions: 1, settings: BACKLOG }, async (topic) => {
       await fill(server, topic, keyedBatches(MESSAGES, (index) => index));
-      show("the node's memory before, MiB", [residentBytesOf(server.pids[0]!) / MIB]);
-      await beginToCompact(server, topic);
+      show("memory before compaction, MiB", [residentBytesOf(server.pids[0]!) / MIB]);
+      await startCompaction(server, topic);
       while ((await compactionOf(server)).runs === 0) await pause(POLL_MS);
-      show("its most memory in the first run, MiB", [peakBytesOf(server.pids[0]!) / MIB]);
+      show("peak memory in the first run, MiB", [peakBytesOf(server.pids[0]!) / MIB]);
     })
   );
 }
 
 const comparisons = { size: () => size(SMALL_SEGMENTS), defaults: () => size({}), keys };
 const comparison = new Map(Object.entries(comparisons)).get(what);
-if (comparison === undefined) throw new Error(`Choose size, defaults or keys, not ${what}.`);
+if (comparison === undefined) {
+  throw new Error(`Invalid mode ${what}: expected size, defaults or keys.`);
+}
 await comparison();

@@ -1,5 +1,5 @@
 /**
- * Runs a program with Kafka's clients. It lives for all rounds, so that its code is compiled once.
+ * Runs a Java program that uses the Kafka clients. One process serves all rounds, so JIT compilation happens only once.
  *
  * @module
  */
@@ -9,31 +9,36 @@ import { readLines } from "../../world/mod.ts";
 import type { Server } from "./wire/server.ts";
 import type { Tools } from "./wire/servers.ts";
 
-/** A program that answers each line of its input with a line of numbers. */
+/** A program that responds to each input line with a line of numbers. */
 export interface Java extends AsyncDisposable {
   readonly pid: number;
-  /** Sends the server's address and these words. */
+  /** Sends one line with the server's address and these arguments. */
   ask(server: Server, ...words: (string | number)[]): Promise<number[]>;
 }
 
-/** Starts the program of this source file. */
+/** Starts a program from its source file. */
 export function startJava(source: URL, { kafka }: Tools): Java {
   const args = ["-Xmx512m", "-XX:+UseSerialGC", "-cp", `${kafka}/*`, fileURLToPath(source)];
   const stdio = { stdin: "piped", stdout: "piped", stderr: "inherit" } as const;
   const java = new Deno.Command("java", { args, ...stdio }).spawn();
-  const [input, answers] = [java.stdin.getWriter(), readLines(java.stdout)[Symbol.asyncIterator]()];
+  const [input, responses] = [
+    java.stdin.getWriter(),
+    readLines(java.stdout)[Symbol.asyncIterator](),
+  ];
   return {
     pid: java.pid,
     async ask({ ports }, ...words) {
       const line = `127.0.0.1:${ports[0]} ${words.join(" ")}`;
       await input.write(new TextEncoder().encode(`${line}\n`));
-      const { done, value } = await answers.next();
+      const { done, value } = await responses.next();
       const numbers = done ? [NaN] : new TextDecoder().decode(value).split(" ").map(Number);
-      if (numbers.some(Number.isNaN)) throw new Error(`Java has failed at ${line}`);
+      if (numbers.some(Number.isNaN)) {
+        throw new Error(`The Java program failed on the input ${line}`);
+      }
       return numbers;
     },
     async [Symbol.asyncDispose]() {
-      await input.close().catch(() => {}); // it may have failed
+      await input.close().catch(() => {}); // the process may have exited
       await java.status;
     },
   };

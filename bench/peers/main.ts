@@ -1,6 +1,6 @@
 /**
- * `deno task benchmarks compare`: measures this version in turns with other servers and another version, and prints values,
- * ratios and goals. README.md says how, and `--help` lists the rows.
+ * `deno task benchmarks compare`: measures this version alternately with other servers and another version, and prints
+ * values, ratios and goals. README.md describes the method, and `--help` lists the rows.
  *
  * @module
  */
@@ -16,12 +16,12 @@ import { consumer, load, producer } from "./rows/kafka.ts";
 import { backlog, queuePartitions, sharesBy, workerLoop, workers } from "./rows/queues.ts";
 import { rollovers, smallTransactions, transactions } from "./rows/transactions.ts";
 import { measureRow, type Peer, type Results } from "./turns.ts";
-import { KafkaDialect } from "./wire/kafka_dialect.ts";
-import { NatsDialect } from "./wire/nats_dialect.ts";
-import { RedisDialect } from "./wire/redis_dialect.ts";
+import { KafkaProtocol } from "./wire/kafka_protocol.ts";
+import { NatsProtocol } from "./wire/nats_protocol.ts";
+import { RedisProtocol } from "./wire/redis_protocol.ts";
 import { ECHO, kafka, nats, redis, walrus } from "./wire/servers.ts";
 import { findSource } from "./wire/tools.ts";
-import { EchoDialect, TOPIC, WalrusDialect } from "./wire/walrus_dialect.ts";
+import { EchoProtocol, TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -40,7 +40,7 @@ const { values } = parseArgs({
 });
 const partitions = numberOf("partitions");
 
-/** The rows, in groups. `--only` takes the names of both. */
+/** The rows, by group. `--only` accepts both row names and group names. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   main: {
     producer,
@@ -69,49 +69,49 @@ const ROWS: Readonly<Record<string, Row>> = Object.assign({}, ...Object.values(G
 
 const source = values.other === undefined ? undefined : await findSource(values.other);
 
-/** The servers, by the names that `--servers` takes. */
+/** Returns the servers, keyed by their name in `--servers`. */
 function peersWith(nodes: number): Record<string, Peer> {
-  const [text, produce] = [new WalrusDialect(TOPIC), new KafkaDialect(TOPIC)];
+  const [text, produce] = [new WalrusProtocol(TOPIC), new KafkaProtocol(TOPIC)];
   return {
-    ...source !== undefined && { other: { kind: walrus({ nodes, source }), dialect: text } },
-    walrus: { kind: walrus({ nodes }), dialect: text },
-    "walrus-kafka": { kind: walrus({ nodes }), dialect: produce },
-    "walrus-3": { kind: walrus({ nodes: 3 }), dialect: text },
-    kafka: { kind: kafka(), dialect: produce },
-    "kafka-sync": { kind: kafka("log.flush.interval.messages=1"), dialect: produce },
-    redis: { kind: redis("always"), dialect: new RedisDialect() },
-    "redis-everysec": { kind: redis("everysec"), dialect: new RedisDialect() },
-    nats: { kind: nats("always"), dialect: new NatsDialect() },
-    "nats-default": { kind: nats("default"), dialect: new NatsDialect() },
-    echo: { kind: ECHO, dialect: new EchoDialect(TOPIC) },
+    ...source !== undefined && { other: { kind: walrus({ nodes, source }), protocol: text } },
+    walrus: { kind: walrus({ nodes }), protocol: text },
+    "walrus-kafka": { kind: walrus({ nodes }), protocol: produce },
+    "walrus-3": { kind: walrus({ nodes: 3 }), protocol: text },
+    kafka: { kind: kafka(), protocol: produce },
+    "kafka-sync": { kind: kafka("log.flush.interval.messages=1"), protocol: produce },
+    redis: { kind: redis("always"), protocol: new RedisProtocol() },
+    "redis-everysec": { kind: redis("everysec"), protocol: new RedisProtocol() },
+    nats: { kind: nats("always"), protocol: new NatsProtocol() },
+    "nats-default": { kind: nats("default"), protocol: new NatsProtocol() },
+    echo: { kind: ECHO, protocol: new EchoProtocol(TOPIC) },
   };
 }
 
 function choose<T>(all: Readonly<Record<string, T>>, names: readonly string[]): Map<string, T> {
   return new Map(names.map((name) => {
     if (name in all) return [name, all[name]!];
-    throw new Error(`There is no "${name}". There are: ${Object.keys(all).join(", ")}.`);
+    throw new Error(`Unknown name "${name}": expected one of ${Object.keys(all).join(", ")}.`);
   }));
 }
 
 function numberOf(flag: "nodes" | "partitions" | "rounds" | "seconds" | "warm-up"): number {
   const value = Number(values[flag]), isWarmUp = flag === "warm-up";
   if (value > 0 || (isWarmUp && value === 0)) return value;
-  throw new Error(`--${flag} needs a positive number, not "${values[flag]}".`);
+  throw new Error(`Invalid value "${values[flag]}" for --${flag}: expected a positive number.`);
 }
 
 function printHelp(): void {
   print(`deno task benchmarks compare [FLAG…]
 
-  --only A,B…       rows or groups of them (main)
-  --other VERSION   measures this commit or folder, too
-  --servers A,B…    instead of the row's: other, ${Object.keys(peersWith(1)).join(", ")}
-  --nodes N         of each version, instead of the row's
-  --partitions N    of the rows with many (10000)
-  --rounds N        (6)
-  --seconds S       of each load (1.2)
-  --warm-up S       of each server that compiles its code while it runs (8)
-  --dir D           for the servers' data (.cache/bench)`);
+  --only A,B…       rows or groups of rows to run (default: main)
+  --other VERSION   also measure this commit or source directory
+  --servers A,B…    override the row's servers: other, ${Object.keys(peersWith(1)).join(", ")}
+  --nodes N         override the row's number of nodes per version
+  --partitions N    partition count for the many-partition rows (default: 10000)
+  --rounds N        number of rounds (default: 6)
+  --seconds S       duration of each load (default: 1.2)
+  --warm-up S       warm-up time for each JIT-compiled server (default: 8)
+  --dir D           directory for the servers' data (default: .cache/bench)`);
   for (const [group, rows] of Object.entries(GROUPS)) {
     print(`\n${group}:`);
     for (const [name, { title }] of Object.entries(rows)) print(`  ${name.padEnd(19)}${title}`);
@@ -130,10 +130,10 @@ async function compareAll(): Promise<void> {
   };
   const day = new Date().toISOString().slice(0, 10), cores = navigator.hardwareConcurrency;
   print(`deno task benchmarks compare ${Deno.args.join(" ")}: ${day}, ${cores} cores.`);
-  print("Medians of the rounds, with the lowest and highest. Ratios are taken in each round.");
+  print("Values are medians over the rounds (minimum–maximum). Ratios are computed per round.");
   const all: [string, Row, Results][] = [];
   for (const [name, row] of choose(ROWS, wanted)) {
-    // This version is in the middle, and so the neighbour of both.
+    // This version runs in the middle, adjacent to both the other version and the peers.
     const usual = [...source === undefined ? [] : ["other"], "walrus", ...row.peers ?? []];
     const nodes = values.nodes === undefined ? row.nodes ?? 1 : numberOf("nodes");
     const peers = choose(peersWith(nodes), values.servers?.split(",") ?? usual);

@@ -1,17 +1,17 @@
 /**
- * Builds and runs the programs that Walrus is compared with. All are optional. See README.md.
+ * Builds and runs the storage engines that Walrus is compared with (peers). All are optional. See README.md.
  *
  * @module
  */
 
 import { fileURLToPath } from "node:url";
 
-/** Names of the programs, in the order in which they run. */
+/** The peers' names, in execution order. */
 const PEER_NAMES = ["pwrite_loop", "rocksdb", "walrus-rust"] as const;
-/** The name of a program. */
+/** The name of a peer. */
 export type PeerName = typeof PEER_NAMES[number];
 
-/** The work of a peer. README.md says which peer can do what. */
+/** The workload of a peer. README.md lists the options that each peer supports. */
 export interface PeerWork {
   work?: "append" | "read" | "readNext";
   threads?: number;
@@ -20,12 +20,12 @@ export interface PeerWork {
   minBytes?: number;
   maxBytes?: number;
   batch?: number;
-  /** Milliseconds as a number. */
+  /** A number is a sync interval in milliseconds. */
   sync?: "each" | "none" | number;
   secondsMax?: number;
 }
 
-/** A peer's result. Latencies are of one operation: an append, a batch or a read. */
+/** A peer's result. Latencies are per operation: an append, a batch or a read. */
 export interface PeerResult {
   peer: PeerName;
   version?: string;
@@ -38,15 +38,15 @@ export interface PeerResult {
   p999Us: number;
 }
 
-/** A program that is ready to run, or the reason why there is none. */
+/** A peer that is ready to run, or the reason why it is unavailable. */
 export type BuiltPeer =
   | { ok: true; name: PeerName; path: string }
   | { ok: false; name: PeerName; reason: string };
 
 const HERE = fileURLToPath(new URL(".", import.meta.url));
-/** Ignored by git. */
+/** The build directory, which git ignores. */
 const BUILD_DIRECTORY = fileURLToPath(new URL("../../.cache/peers", import.meta.url));
-/** How much of a failed program's output is shown. The end usually has the reason. */
+/** Length of the output tail that is shown for a failed program. The cause is usually at the end. */
 const REASON_CHARACTERS_MAX = 300;
 
 /** Builds one peer if its source has changed since the last build. */
@@ -71,7 +71,7 @@ export async function buildPeers(): Promise<BuiltPeer[]> {
   return built;
 }
 
-/** Runs a peer in a new folder below `directory`, which is removed afterwards. */
+/** Runs a peer in a temporary subdirectory of `directory`. */
 export async function runPeer(
   peer: BuiltPeer & { ok: true },
   options: PeerWork & { directory: string },
@@ -86,7 +86,7 @@ export async function runPeer(
   }
 }
 
-/** The command line of a peer for `work`. */
+/** Returns a peer's command-line arguments for `work`. */
 export function peerArguments(work: PeerWork, directory: string): string[] {
   const values = {
     "--dir": directory,
@@ -105,7 +105,7 @@ export function peerArguments(work: PeerWork, directory: string): string[] {
     .flatMap(([name, value]) => [name, String(value)]);
 }
 
-/** Measures how fast fio writes one file of `sizeBytes` in pieces of 1 MiB. */
+/** Measures how fast fio writes one file of `sizeBytes` in blocks of 1 MiB. */
 export async function runFio(
   options: { directory: string; sizeBytes: number; mode: "buffered, one sync" | "direct" },
 ): Promise<{ ok: true; bytesPerSecond: number } | { ok: false; reason: string }> {
@@ -123,7 +123,7 @@ export async function runFio(
     ];
     const { ok, output, reason } = await execute("fio", args);
     if (!ok) return { ok: false, reason };
-    // fio's own rate doesn't count the time of the last sync. This one does.
+    // The rate that fio reports excludes the final sync. This one includes it.
     const { job_runtime, write } = JSON.parse(output).jobs[0];
     return { ok: true, bytesPerSecond: write.io_bytes / (job_runtime / 1000) };
   } finally {
@@ -180,7 +180,11 @@ async function execute(
     return { ok: success, output: decoder.decode(stdout), reason };
   } catch (error) {
     const isMissing = error instanceof Deno.errors.NotFound;
-    return { ok: false, output: "", reason: isMissing ? `there is no ${command}` : String(error) };
+    return {
+      ok: false,
+      output: "",
+      reason: isMissing ? `${command} was not found` : String(error),
+    };
   }
 }
 
@@ -193,7 +197,7 @@ async function tryAll(directory: string): Promise<void> {
   ];
   for (const peer of await buildPeers()) {
     if (!peer.ok) {
-      await print(`${peer.name}: left out: ${peer.reason}`);
+      await print(`${peer.name}: skipped: ${peer.reason}`);
       continue;
     }
     for (const work of works) {

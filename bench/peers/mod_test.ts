@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { buildPeer, peerArguments, runPeer } from "./mod.ts";
 import { inFolder } from "../../tests/helpers/world/mod.ts";
 
-// The other peers take long to build. `deno run -A bench/peers/mod.ts` tries all of them.
+// The other peers are slow to build. `deno run -A bench/peers/mod.ts` runs all of them.
 const loop = await buildPeer("pwrite_loop");
 
-Deno.test("peerArguments() passes only the options that are given", () => {
+Deno.test("peerArguments() passes only the specified options", () => {
   assert.deepEqual(
     peerArguments({ threads: 2, sync: 200, minBytes: 1 }, "/somewhere"),
     ["--dir", "/somewhere", "--threads", "2", "--min", "1", "--sync", "200"],

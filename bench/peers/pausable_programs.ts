@@ -1,6 +1,7 @@
 /**
- * Lets clusters take short turns on one machine, although they work in the background, too. Between its turns a cluster is
- * stopped, and so are its clocks. It sees one long load: no node seems dead, and no backup has time to catch up.
+ * Lets clusters with background work alternate on one host. Between its turns, a cluster's processes and clocks are
+ * both stopped. It therefore observes one continuous load: no node is suspected, and the backup gets no idle time to
+ * catch up.
  *
  * @module
  */
@@ -9,16 +10,16 @@ import { fileURLToPath } from "node:url";
 import { pause } from "../../tests/cluster/mod.ts";
 
 const SOURCE = fileURLToPath(new URL("./stopped_clock.c", import.meta.url));
-/** The clocks begin ahead. If they were behind, the kernel would end each wait until a given time at once. */
+/** Initial clock offset. If the clocks were behind, every wait with an absolute deadline would return immediately. */
 const AHEAD_MS = 3_600_000;
-/** A signal takes effect within so long. */
+/** Maximum time for a signal to take effect. */
 const SIGNAL_MS = 10;
 
-/** Programs that share their clocks. */
+/** A set of processes that share one clock offset. */
 export class PausablePrograms implements Disposable {
-  /** Start each program with these variables. */
+  /** Environment variables with which each process must start. */
   readonly environment: Record<string, string>;
-  /** Add each program's id. */
+  /** The ids of the processes. The caller adds them. */
   readonly pids: number[] = [];
   readonly #folder = Deno.makeTempDirSync({ prefix: "walrus-clock-" });
   readonly #file = Deno.createSync(`${this.#folder}/ahead`);
@@ -29,7 +30,7 @@ export class PausablePrograms implements Disposable {
     const library = `${this.#folder}/stopped_clock.so`;
     const args = ["-O2", "-Wall", "-Wextra", "-shared", "-fPIC", "-o", library, SOURCE, "-ldl"];
     const { success } = new Deno.Command("cc", { args, stderr: "inherit" }).outputSync();
-    if (!success) throw new Error(`${SOURCE} can't be compiled.`);
+    if (!success) throw new Error(`Failed to compile ${SOURCE}.`);
     this.environment = { LD_PRELOAD: library, WALRUS_CLOCK_AHEAD: `${this.#folder}/ahead` };
     this.#setClocks();
   }
@@ -40,10 +41,10 @@ export class PausablePrograms implements Disposable {
     this.#pausedMs = performance.now();
   }
 
-  /** Call it once after each {@link pause}. */
+  /** Resumes the processes. Call it once after each {@link pause}. */
   resume(): void {
     this.#aheadMs -= performance.now() - this.#pausedMs;
-    if (this.#aheadMs < 0) throw new Error(`All pauses together may take ${AHEAD_MS} ms.`);
+    if (this.#aheadMs < 0) throw new Error(`The total pause time exceeds ${AHEAD_MS} ms.`);
     this.#setClocks();
     for (const pid of this.pids) Deno.kill(pid, "SIGCONT");
   }

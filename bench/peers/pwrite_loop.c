@@ -1,6 +1,6 @@
 /*
- * The least that a durable append can cost: each thread calls pwrite at the end of its own file, and then
- * fdatasync. The file is filled with zeros beforehand, so that no write has to allocate blocks.
+ * The lower bound for a durable append: each thread calls pwrite at the end of its own file, followed by fdatasync. The
+ * file is zero-filled in advance, so that no write has to allocate blocks.
  * Arguments and output: bench/peers/README.md.
  */
 #define _GNU_SOURCE

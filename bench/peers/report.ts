@@ -1,5 +1,5 @@
 /**
- * Turns what a row has measured into a table of Markdown, and says which goals are reached.
+ * Formats a row's measurements as a Markdown table, and reports which goals are met.
  *
  * @module
  */
@@ -9,15 +9,15 @@ import type { Goal, Ratio, Row } from "./row.ts";
 import type { Results } from "./turns.ts";
 import { median } from "./wire/median.ts";
 
-/** The servers that are versions of Walrus: this one, and that of `--other`. */
+/** The servers that are versions of Walrus: this one, and the one from `--other`. */
 const VERSIONS: readonly string[] = ["walrus", "other"];
 
-/** A row's values and ratios, by their names and then by the server. */
+/** A row's values and ratios, keyed by name and then by server. */
 type Lines = Map<string, Samples>;
 
-/** The table of a row, with a column for each server, and how noisy the machine was. */
+/** Formats a row's table, with one column per server, followed by the host's noise. */
 export function rowReport(row: Row, results: Results): string {
-  const { leftOut, noise, servers } = results;
+  const { skipped, noise, servers } = results;
   const names = [...servers.keys()], lines = linesOf(row, results);
   const head = [...servers].map(([name, { version }]) => version ? `${name} (${version})` : name);
   const body = [...lines].map(([what, values]) => [
@@ -30,11 +30,11 @@ export function rowReport(row: Row, results: Results): string {
     table([["", ...head, "walrus ÷ other", "goal"], ...body]),
     "",
     `Noise: ${[...noise].map(([what, all]) => `${what}: ${summary(all)}`).join("; ")}.`,
-    ...[...leftOut].map(([name, reason]) => `${name} was left out: ${reason}.`),
+    ...[...skipped].map(([name, reason]) => `${name} was skipped: ${reason}.`),
   ].join("\n");
 }
 
-/** One table with the goals of all these rows. */
+/** Formats one table with the goals of all rows. */
 export function goalsReport(all: readonly (readonly [string, Row, Results])[]): string {
   const body = all.flatMap(([name, row, results]) => {
     const lines = linesOf(row, results);
@@ -43,7 +43,7 @@ export function goalsReport(all: readonly (readonly [string, Row, Results])[]): 
       return [name, what, cell(other), cell(walrus), verdict(walrus, goal)];
     });
   });
-  return table([["row", "what", "other", "walrus", "goal"], ...body]);
+  return table([["row", "value", "other", "walrus", "goal"], ...body]);
 }
 
 function linesOf(row: Row, { servers }: Results): Lines {
@@ -70,20 +70,20 @@ function linesOf(row: Row, { servers }: Results): Lines {
   return lines;
 }
 
-/** The median decides. The count of rounds tells how sure that is. */
+/** The median determines the verdict. The number of passing rounds indicates the confidence. */
 function verdict(all: readonly number[] | undefined, [sign, bound]: Goal): string {
   const goal = `${sign} ${bound.toLocaleString("en")}`;
   if (all === undefined) return `${goal}: not measured`;
   const holds = (value: number) => sign === "≥" ? value >= bound : value <= bound;
-  const rounds = `${all.filter(holds).length} of ${all.length} rounds reach it`;
-  return `${goal}: ${holds(median(all)) ? "reached" : "MISSED"}, ${rounds}`;
+  const rounds = `${all.filter(holds).length} of ${all.length} rounds pass`;
+  return `${goal}: ${holds(median(all)) ? "met" : "MISSED"}, ${rounds}`;
 }
 
 function cell(all: readonly number[] | undefined): string {
   return all ? summary(all) : "";
 }
 
-/** Columns that have only a head are left out. */
+/** Omits columns that have only a header. */
 function table([head, ...body]: readonly (readonly string[])[]): string {
   const columns = [...head!.keys()].filter((i) => body.some((cells) => cells[i] !== ""));
   const widths = head!.map((text, i) => Math.max(text.length, ...body.map((c) => c[i]!.length)));

@@ -1,84 +1,85 @@
 /**
- * A row of the comparison: one load, the servers that get it in turns, and its goals. `rows/` has them.
+ * A row of the comparison table: a workload, the servers that run it alternately, and its goals. The rows are in
+ * `rows/`.
  *
  * @module
  */
 
 import { residentBytesOf } from "../../tests/process_usage.ts";
 import type { Java } from "./java.ts";
-import type { Dialect } from "./wire/dialect.ts";
+import type { WireProtocol } from "./wire/protocol.ts";
 import { type LoadPlan, runLoad } from "./wire/load.ts";
 import { processorUs, type Server } from "./wire/server.ts";
 import type { Tools } from "./wire/servers.ts";
 
-/** The size of a message, unless a row says otherwise. */
+/** Default message size, in bytes. */
 export const MESSAGE_BYTES = 726;
-/** The name of the value that {@link metered} keeps. */
-export const MEMORY = "memory of a process, MiB";
+/** Name of the memory value that {@link metered} records. */
+export const MEMORY = "peak memory per process, MiB";
 
 const MIB = 1024 * 1024;
 const MEMORY_EVERY_MS = 100;
-/** Load before a measurement, which doesn't count, as a share of its length. */
+/** Unmeasured load before a measurement, as a fraction of the measurement's duration. */
 const SETTLE_SHARE = 0.15;
-/** Messages of a first turn, before the rate is known. */
+/** Number of messages in the first turn, before the rate is known. */
 const FIRST_COUNT = 2000;
-/** A first rate is rough: a turn has at most so many times the messages of the one before. */
+/** Maximum growth factor of the message count between turns, because early rate estimates are rough. */
 const COUNT_GROWTH_MAX = 10;
 
-/** A value divided by another one, in each round. */
+/** The ratio of two values, computed per round. */
 export interface Ratio {
   readonly of: string;
   readonly by: string;
-  /** The server whose value is below the line. Left out: the same as above it. */
+  /** The server that provides the denominator. Default: the server of the numerator. */
   readonly at?: string;
 }
 
-/** What the median of this version should be. */
+/** A bound on the median of this version. */
 export type Goal = readonly [sign: "≥" | "≤", bound: number];
 
-/** One load. Values have the names under which it keeps them. */
+/** A workload. Values are identified by the names under which it records them. */
 export interface Row {
   readonly title: string;
-  /** Who is measured beside `walrus` and `other`. */
+  /** Servers to measure in addition to `walrus` and `other`. */
   readonly peers?: readonly string[];
-  /** Nodes of each version. Default: one. */
+  /** Number of nodes per version. Default: 1. */
   readonly nodes?: number;
-  /** The name of a metric. A version that lacks it is too old for this row. */
+  /** A metric name. A version without this metric is too old for the row, and is skipped. */
   readonly feature?: string;
-  /** The program that becomes {@link Turn.java}. */
+  /** Source file of the program in {@link Turn.java}. */
   readonly java?: URL;
-  /** Whether processor 0 is kept free for the load generator. */
+  /** Whether CPU 0 is reserved for the load generator. */
   readonly isPinned?: boolean;
-  /** Values that are divided by those of each peer. Such a ratio is named like `messages/s ÷ kafka`. */
+  /** Values to divide by those of each peer. The ratios have names such as `messages/s ÷ kafka`. */
   readonly compared?: readonly string[];
-  /** More ratios, by their names. */
+  /** Additional ratios, by name. */
   readonly ratios?: Readonly<Record<string, Ratio>>;
-  /** By the name of a value or ratio. */
+  /** Goals, keyed by the name of a value or ratio. */
   readonly goals?: Readonly<Record<string, Goal>>;
   /** Called once for each server. */
   prepare?(turn: Turn): Promise<void>;
   load(turn: Turn): Promise<void>;
 }
 
-/** One server's turn in a round. */
+/** One measurement of one server within a round. */
 export interface Turn {
   readonly name: string;
   readonly server: Server;
-  /** The server's own protocol for single appends. */
-  readonly dialect: Dialect;
-  /** From 1. The warm-up has 0. */
+  /** The server's native protocol for single appends. */
+  readonly protocol: WireProtocol;
+  /** The round number, starting at 1. The warm-up is round 0. */
   readonly round: number;
-  /** About how long each load should take. */
+  /** Approximate duration of each load. */
   readonly seconds: number;
   readonly tools: Tools;
   readonly java: Java;
-  /** They belong to this server, and last for all its turns. */
+  /** Message counts for this server, which persist across its turns. */
   readonly counts: Counts;
-  /** Notes a value of this round. */
+  /** Records a value for this round. */
   keep(name: string, value: number): void;
 }
 
-/** For loads that end after a number of messages: how many fill a turn. It follows the rate of the turn before. */
+/** Estimates how many messages fill a turn, from the previous turn's rate. Used by loads with a fixed message count. */
 export class Counts {
   readonly #counts: Map<string, number> = new Map();
 
@@ -94,12 +95,12 @@ export class Counts {
   }
 }
 
-/** The name of a value of one load, where a row has several. */
+/** Returns the name of a value in a row that has several loads. */
 export function named(load: string, value: string): string {
   return load === "" ? value : `${load}: ${value}`;
 }
 
-/** Runs `work`. Returns its result, the processor time of the server's processes, and the most memory that one had. */
+/** Runs `work`. Returns its result, the CPU time of the server's processes, and their highest peak memory. */
 export async function metered<T>(
   { server }: Turn,
   work: () => Promise<T>,
@@ -109,7 +110,7 @@ export async function metered<T>(
     try {
       mib = Math.max(mib, ...server.pids.map((pid) => residentBytesOf(pid) / MIB));
     } catch {
-      // The server has ended. `work` fails, and says more.
+      // The server has exited. `work` will fail with a more specific error.
     }
   };
   const beforeUs = processorUs(server), timer = setInterval(look, MEMORY_EVERY_MS);
@@ -118,35 +119,35 @@ export async function metered<T>(
   return { result, us: processorUs(server) - beforeUs, mib };
 }
 
-/** What {@link generate} sends. What is left out comes from the turn. */
+/** Options of {@link generate}. The turn provides the defaults. */
 export type Load = Pick<LoadPlan, "connections" | "group"> & Partial<LoadPlan> & {
-  readonly dialect: Dialect;
+  readonly protocol: WireProtocol;
   /** See {@link named}. */
   readonly name?: string;
-  /** What is counted. Default: messages. */
+  /** The unit of the rate. Default: messages. */
   readonly unit?: "message" | "batch";
 };
 
-/** Runs the load generator, and keeps the rate, latencies and processor time. Returns the rate, and the memory. */
+/** Runs the load generator, and records the rate, latencies and CPU time. Returns the rate and the memory. */
 export async function generate(
   turn: Turn,
   load: Load,
 ): Promise<{ perSecond: number; mib: number }> {
-  const { dialect, name = "", unit = "message" } = load;
+  const { protocol, name = "", unit = "message" } = load;
   const keep = (of: string, value: number) => turn.keep(named(name, of), value);
   const { mib, result, us } = await metered(turn, () =>
-    runLoad(turn.tools.load, dialect, {
+    runLoad(turn.tools.load, protocol, {
       ports: turn.server.ports,
       sizeBytes: MESSAGE_BYTES,
       seconds: turn.seconds,
       warmUpSeconds: SETTLE_SHARE * turn.seconds,
       ...load,
     }));
-  const each = unit === "batch" ? dialect.messagesPerRequest : 1;
+  const each = unit === "batch" ? protocol.messagesPerRequest : 1;
   keep(unit === "batch" ? "batches/s" : "messages/s", result.perSecond / each);
-  // The queue of a server that doesn't keep up grows without an end.
+  // If the server cannot keep up, its queue grows without bound.
   keep("p50 ms", result.keepsUp ? result.p50Ms : Infinity);
   keep("p99 ms", result.keepsUp ? result.p99Ms : Infinity);
-  keep(`µs a ${unit}`, us * each / (result.answered * dialect.messagesPerRequest));
+  keep(`µs per ${unit}`, us * each / (result.answered * protocol.messagesPerRequest));
   return { perSecond: result.perSecond, mib };
 }

@@ -1,7 +1,7 @@
 /**
- * A server of S3's protocol for measurements: it counts requests, and keeps of long objects only the end, which has the index.
- * A real server on the same machine would take the disk and the processors from the nodes. It prints its port, and
- * `GET /counts` returns the counts by method and folder.
+ * A minimal S3 server for benchmarks. It counts requests, and stores only the end of large objects, which contains the
+ * index. A real server on the same host would compete with the nodes for disk and CPU. It prints its port. `GET
+ * /counts` returns the request counts by method and prefix.
  *
  * @module
  */
@@ -65,7 +65,7 @@ function serve(): Deno.HttpServer<Deno.NetAddr> {
     const range = { "content-range": `bytes ${length - end.length}-${length - 1}/${length}` };
     return new Response(end, { headers: asked.has("range") ? range : {} });
   };
-  const onError = () => new Response(null, { status: 500 }); // a node was killed in an upload
+  const onError = () => new Response(null, { status: 500 }); // a node was killed during an upload
   return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {}, onError }, (request) => {
     const { pathname, searchParams: query } = new URL(request.url), { method } = request;
     if (pathname === "/counts") return Response.json(counts);

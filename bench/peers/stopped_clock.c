@@ -1,6 +1,6 @@
 /*
- * For LD_PRELOAD: adds to a program's clocks what the file $WALRUS_CLOCK_AHEAD says, in nanoseconds (8 bytes).
- * pausable_programs.ts says why.
+ * An LD_PRELOAD library that adds an offset to a program's clocks. The file $WALRUS_CLOCK_AHEAD contains the offset in
+ * nanoseconds (8 bytes). See pausable_programs.ts.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,7 +1,7 @@
 /**
  * `deno task benchmarks compare-storage [--seconds N] [--rounds N] [--gigabytes N] [--dir D] [--json]`:
- * compares Walrus' storage engine with others. Every engine does the same work, one after the other, in several
- * rounds. Peers that can't be built are left out and named.
+ * compares the Walrus storage engine with other engines. All engines run the same workload sequentially, in several
+ * rounds. Peers that fail to build are reported and skipped.
  *
  * @module
  */
@@ -29,13 +29,13 @@ const { values } = parseArgs({
   },
 });
 
-/** Entries per second (bytes per second for fio). For every engine the best round counts. */
+/** Entries per second (bytes per second for fio). Each engine's best round counts. */
 type Rates = Map<string, number>;
 
 interface Comparison {
   ours: string;
   peer: string;
-  /** The target: our rate, divided by the peer's. */
+  /** The target for the Walrus rate divided by the peer's rate. */
   reach: number;
 }
 
@@ -52,38 +52,38 @@ const PEER_WORKS: [PeerName, string, PeerWork][] = [
 
 const COMPARISONS: Comparison[] = [
   {
-    ours: "append, sync none, 4000 waiting, 1 topics",
+    ours: "append, sync none, 4000 in flight, 1 topics",
     peer: "walrus-rust: 10 writers, no sync",
     reach: 5,
   },
   {
-    ours: "append, sync each, 1 waiting, 1 topics",
+    ours: "append, sync each, 1 in flight, 1 topics",
     peer: "pwrite_loop: 1 writer, sync each",
     reach: 0.8,
   },
   {
-    ours: "append, sync each, 1 waiting, 1 topics",
+    ours: "append, sync each, 1 in flight, 1 topics",
     peer: "walrus-rust: 1 writer, sync each",
     reach: 1,
   },
   {
-    ours: "append, sync each, 256 waiting, 1 topics",
+    ours: "append, sync each, 256 in flight, 1 topics",
     peer: "rocksdb: 256 writers, sync each",
     reach: 10,
   },
   {
-    ours: "append, sync each, 256 waiting, 1 topics",
+    ours: "append, sync each, 256 in flight, 1 topics",
     peer: "walrus-rust: 256 writers, sync each",
     reach: 20,
   },
   {
-    ours: "append, sync each, 4000 waiting, 1 topics",
+    ours: "append, sync each, 4000 in flight, 1 topics",
     peer: "walrus-rust: 256 writers, sync each",
     reach: 50,
   },
   {
-    ours: "append, sync each, 4000 waiting, 10000 topics",
-    peer: "append, sync each, 4000 waiting, 1 topics",
+    ours: "append, sync each, 4000 in flight, 10000 topics",
+    peer: "append, sync each, 4000 in flight, 1 topics",
     reach: 0.5,
   },
   {
@@ -93,7 +93,7 @@ const COMPARISONS: Comparison[] = [
   },
   { ours: "batch read of 1 MiB, warm", peer: "walrus-rust: batch read", reach: 2 },
   {
-    ours: "readNext with checkpoint, strictlyAtOnce, 256 topics at once",
+    ours: "readNext with checkpoint, strictlyAtOnce, 256 topics concurrently",
     peer: "walrus-rust: readNext",
     reach: 20,
   },
@@ -147,7 +147,7 @@ function note(rates: Rates, name: string, rate: number): void {
 
 function comparisons(): Comparison[] {
   const sustained = (size: string) =>
-    `sustained ${values.gigabytes} GB, sync each, 4000 waiting, ${size} B`;
+    `sustained ${values.gigabytes} GB, sync each, 4000 in flight, ${size} B`;
   return [
     ...COMPARISONS,
     { ours: sustained("500–1024"), peer: "fio: buffered, one sync", reach: 1.2 },
@@ -158,7 +158,7 @@ function comparisons(): Comparison[] {
 async function compareAll(): Promise<void> {
   await Deno.mkdir(values.dir, { recursive: true });
   const peers = await buildPeers();
-  for (const peer of peers) if (!peer.ok) print(`${peer.name}: left out: ${peer.reason}`);
+  for (const peer of peers) if (!peer.ok) print(`${peer.name}: skipped: ${peer.reason}`);
   const rates: Rates = new Map();
   for (let round = 0; round < Number(values.rounds); round++) {
     await measureOurs(rates);
@@ -172,7 +172,7 @@ async function compareAll(): Promise<void> {
     print(JSON.stringify({ rates: Object.fromEntries(rates), rows }, null, 2));
   } else {
     for (const { ours, peer, our, their, ratio, reach } of rows) {
-      const verdict = Number.isNaN(ratio) ? "not measured" : ratio >= reach ? "reached" : "MISSED";
+      const verdict = Number.isNaN(ratio) ? "not measured" : ratio >= reach ? "met" : "MISSED";
       print(
         `${ours}\n  ${Math.round(our).toLocaleString("en")}/s against ${peer}: ` +
           `${Math.round(their).toLocaleString("en")}/s = ${

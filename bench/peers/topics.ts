@@ -1,5 +1,5 @@
 /**
- * Creates and fills topics for the comparisons, with Kafka's protocol.
+ * Creates and fills topics for the comparisons, over the Kafka protocol.
  *
  * @module
  */
@@ -10,17 +10,17 @@ import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { connectKafka, until } from "../../tests/cluster/mod.ts";
 import type { Server } from "./wire/server.ts";
 
-/** The bytes of a key and a value in {@link keyedBatches}. */
+/** Key and value sizes in {@link keyedBatches}, in bytes. */
 export const KEYED_BYTES = { key: 16, value: 100 } as const;
 
-/** So many of those fill 16 KiB, a batch of Java's producer. */
+/** Number of keyed messages in a 16 KiB batch, the Java producer's default. */
 const BATCH_MESSAGES = 130;
 const BATCHES_IN_FLIGHT = 64;
 const TIMEOUT_MS = 60_000;
 
 interface TopicShape {
   readonly partitions: number;
-  /** By Kafka's names. */
+  /** Topic settings, by their Kafka names. */
   readonly settings?: Record<string, string>;
 }
 
@@ -39,7 +39,7 @@ export async function createTopic(
   kafka.close();
 }
 
-/** Calls `work` with a new topic, and deletes it. */
+/** Calls `work` with a new topic, and deletes the topic afterwards. */
 export async function withTopic<T>(
   server: Server,
   shape: TopicShape,
@@ -54,14 +54,14 @@ export async function withTopic<T>(
   return result;
 }
 
-/** Of a cluster, the port of the node that leads the topic. Clients that know the leaders send there. */
+/** Returns the port of the topic's leader, to which leader-aware clients send. */
 export async function leaderPort({ ports }: Server, topic: string): Promise<number> {
   if (ports.length === 1) return ports[0]!;
   await using client = await WalrusClient.connect(`127.0.0.1:${ports[0]}`);
   return ports[(await client.state(topic)).leader_node - 1]!;
 }
 
-/** Yields batches with `count` messages. `keyOf` gives the number of each one's key. */
+/** Yields batches with a total of `count` messages. `keyOf` returns the key number of each message. */
 export function* keyedBatches(
   count: number,
   keyOf: (index: number) => number,
@@ -78,7 +78,7 @@ export function* keyedBatches(
   }
 }
 
-/** Chooses one of so many keys by chance. */
+/** Chooses keys uniformly at random. */
 export function anyOf(keys: number): () => number {
   return () => Math.floor(Math.random() * keys);
 }
@@ -93,10 +93,10 @@ export async function fill(
   const inFlight: Promise<void>[] = [];
   for (const records of batches) {
     const topicData = [{ name, partitionData: [{ index: 0, records }] }];
-    const answer = kafka.ask("Produce", 9, { acks: -1, timeoutMs: TIMEOUT_MS, topicData });
-    inFlight.push(answer.then(({ responses }) => {
+    const response = kafka.ask("Produce", 9, { acks: -1, timeoutMs: TIMEOUT_MS, topicData });
+    inFlight.push(response.then(({ responses }) => {
       const { errorCode } = responses[0]!.partitionResponses[0]!;
-      if (errorCode !== 0) throw new Error(`A batch was refused with the error ${errorCode}.`);
+      if (errorCode !== 0) throw new Error(`A batch was rejected with error code ${errorCode}.`);
     }));
     if (inFlight.length === BATCHES_IN_FLIGHT) await inFlight.shift();
   }

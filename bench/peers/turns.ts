@@ -1,21 +1,21 @@
 /**
- * Measures one row: starts its servers, warms them up, and loads them in turns. All run until the row's end.
+ * Measures one row: starts its servers, warms them up, and loads them alternately. All servers run until the row ends.
  *
  * @module
  */
 
 import { pause } from "../../tests/cluster/mod.ts";
-import { machineTicks, strangersTicks } from "../../tests/process_usage.ts";
+import { machineTicks, otherProcessesTicks } from "../../tests/process_usage.ts";
 import { inTurn, type Samples } from "./comparison.ts";
 import { startJava } from "./java.ts";
 import { Counts, type Row, type Turn } from "./row.ts";
-import type { Dialect } from "./wire/dialect.ts";
+import type { WireProtocol } from "./wire/protocol.ts";
 import { median } from "./wire/median.ts";
 import { processorUs, type Server } from "./wire/server.ts";
 import type { ServerKind } from "./wire/servers.ts";
 import { findTools, runProgram } from "./wire/tools.ts";
 
-/** Servers are quiet when together they take less than this share of a core. */
+/** The servers count as idle when their total CPU usage is below this fraction of a core. */
 const QUIET_CORES = 0.25;
 const QUIET_POLL_MS = 100;
 const QUIET_MS_MAX = 3000;
@@ -25,39 +25,39 @@ const PROBE_BYTES = 4096;
 /** A server with its settings and its protocol. */
 export interface Peer {
   readonly kind: ServerKind;
-  readonly dialect: Dialect;
+  readonly protocol: WireProtocol;
 }
 
-/** How long a row runs. */
+/** Parameters of a row's run. */
 export interface Plan {
-  /** The folder for the servers' data. */
+  /** Directory for the servers' data. */
   readonly dir: string;
   readonly rounds: number;
-  /** About the length of each load. */
+  /** Approximate duration of each load. */
   readonly seconds: number;
-  /** Load before the first round, for each server that compiles its code while it runs. Others get one turn. */
+  /** Warm-up time for each JIT-compiled server. Other servers warm up for one turn. */
   readonly warmUpSeconds: number;
 }
 
-/** What a row has measured. */
+/** The measurements of a row. */
 export interface Results {
-  /** By the server's name. */
+  /** Keyed by server name. */
   readonly servers: Map<string, { readonly version: string; readonly samples: Samples }>;
-  /** Servers that aren't measured, and why. */
-  readonly leftOut: Map<string, string>;
-  /** What disturbed the rounds. */
+  /** The skipped servers, each with the reason. */
+  readonly skipped: Map<string, string>;
+  /** Interference during the rounds. */
   readonly noise: Samples;
 }
 
-/** Measures a row. Servers whose programs are missing are left out. @throws if a server fails. */
+/** Measures a row. Skips servers that are not installed. @throws if a server fails. */
 export async function measureRow(
   row: Row,
   peers: ReadonlyMap<string, Peer>,
   plan: Plan,
 ): Promise<Results> {
-  const results: Results = { servers: new Map(), leftOut: new Map(), noise: new Map() };
+  const results: Results = { servers: new Map(), skipped: new Map(), noise: new Map() };
   await using stack = new AsyncDisposableStack();
-  if (row.isPinned) await leaveFirstProcessor(stack);
+  if (row.isPinned) await reserveFirstCpu(stack);
   const turns = await startAll(row, peers, { plan, results, stack });
   if (turns.length === 0) return results;
   const servers = turns.map(({ server }) => server);
@@ -69,7 +69,7 @@ export async function measureRow(
   }
   await untilQuiet(servers, plan.dir);
   for (let round = 1; round <= plan.rounds; round++) {
-    const [machine, strangers] = [machineTicks(), strangersTicks()];
+    const [machine, others] = [machineTicks(), otherProcessesTicks()];
     const beforeUs = usOf(servers);
     let inTurnsUs = 0;
     for (const turn of inTurn(turns, round)) {
@@ -81,16 +81,16 @@ export async function measureRow(
     }
     const { all, stolen } = machineTicks();
     const percent = (ticks: number) => 100 * Math.max(0, ticks) / (all - machine.all);
-    add(results.noise, "stolen by the host, %", percent(stolen - machine.stolen));
-    add(results.noise, "other programs, %", percent(strangersTicks() - strangers));
+    add(results.noise, "CPU steal, %", percent(stolen - machine.stolen));
+    add(results.noise, "CPU of other processes, %", percent(otherProcessesTicks() - others));
     const outside = 1 - inTurnsUs / (usOf(servers) - beforeUs);
-    add(results.noise, "the servers' work outside their turns, %", 100 * outside);
-    add(results.noise, "a write with a sync, ms", probeDiskMs(plan.dir));
+    add(results.noise, "server CPU outside of turns, %", 100 * outside);
+    add(results.noise, "write and fsync, ms", probeDiskMs(plan.dir));
   }
   return results;
 }
 
-/** Returns a turn of the warm-up for each server that can be measured. */
+/** Returns a warm-up turn for each available server. */
 async function startAll(
   row: Row,
   peers: ReadonlyMap<string, Peer>,
@@ -105,20 +105,20 @@ async function startAll(
   const { missing, tools } = await findTools(new Set([ofLoad, ...needs] as const));
   await Deno.mkdir(dir, { recursive: true });
   const started = [];
-  for (const [name, { dialect, kind }] of peers) {
+  for (const [name, { protocol, kind }] of peers) {
     const reason = missing.get(ofLoad) ?? (kind.needs && missing.get(kind.needs));
     if (reason) {
-      results.leftOut.set(name, reason);
+      results.skipped.set(name, reason);
       continue;
     }
     const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
     const server = stack.adopt(await kind.start({ folder, tools }), (server) => server.stop());
     if (row.feature && kind.needs === null && !await hasFeature(server, row.feature)) {
-      results.leftOut.set(name, `it has no metric ${row.feature}`);
+      results.skipped.set(name, `it does not have the metric ${row.feature}`);
       continue;
     }
     results.servers.set(name, { version: server.version, samples: new Map() });
-    started.push({ name, server, dialect, counts: new Counts(seconds) });
+    started.push({ name, server, protocol, counts: new Counts(seconds) });
   }
   const java = row.java && started.length > 0 ? stack.use(startJava(row.java, tools)) : null;
   return started.map((own) => ({ ...own, round: 0, seconds, tools, java: java!, keep() {} }));
@@ -128,17 +128,19 @@ async function hasFeature({ ports }: Server, metric: string): Promise<boolean> {
   return (await (await fetch(`http://127.0.0.1:${ports[0]}/metrics`)).text()).includes(metric);
 }
 
-/** Servers inherit the processors of this process. */
-async function leaveFirstProcessor(stack: AsyncDisposableStack): Promise<void> {
+/** Reserves CPU 0. Servers inherit the CPU affinity of this process. */
+async function reserveFirstCpu(stack: AsyncDisposableStack): Promise<void> {
   const taskset = (...mask: string[]) => runProgram("taskset", ["-ap", ...mask, `${Deno.pid}`]);
   const all = /mask: (\w+)/.exec((await taskset()).replaceAll(",", ""))![1]!;
   const others = BigInt(`0x${all}`) & ~1n;
-  if (others === 0n) throw new Error("The load generator needs a processor of its own.");
+  if (others === 0n) throw new Error("The load generator needs a dedicated CPU.");
   await taskset(others.toString(16));
   stack.defer(async () => void await taskset(all));
 }
 
-/** Waits for what earlier turns have left to do. Otherwise Kafka's messages go to the disk in the turn of another. */
+/**
+ * Waits for the background work of earlier turns. Otherwise Kafka's writeback would overlap with another server's turn.
+ */
 async function untilQuiet(servers: readonly Server[], dir: string): Promise<void> {
   await runProgram("sync", ["-f", dir]);
   for (let waitedMs = 0; waitedMs < QUIET_MS_MAX; waitedMs += QUIET_POLL_MS) {
@@ -148,7 +150,7 @@ async function untilQuiet(servers: readonly Server[], dir: string): Promise<void
   }
 }
 
-/** How long the disk takes just now, if nothing else uses it. */
+/** Measures the current sync latency of the idle disk. */
 function probeDiskMs(dir: string): number {
   const path = Deno.makeTempFileSync({ dir });
   using file = Deno.openSync(path, { write: true });

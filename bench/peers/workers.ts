@@ -1,7 +1,8 @@
 /**
  * `deno task benchmarks compare-workers`: runs the same share consumers against Apache Kafka and Walrus, and prints how
- * many good jobs each finishes. The consumers crash, throw, stop or are slow (`tests/conformance/kafka/workers.sh`).
- * Exits with 0 if Walrus finishes all good jobs, and so all that Kafka finishes. Needs Java and Maven.
+ * many valid (non-poison) messages they process on each. The consumers crash, throw, stop or are slow
+ * (`tests/conformance/kafka/workers.sh`). Exits with 0 if all valid messages are processed on Walrus. Requires Java and
+ * Maven.
  *
  * @module
  */
@@ -13,13 +14,13 @@ import { kafka, type ServerKind, walrus } from "./wire/servers.ts";
 import { findTools } from "./wire/tools.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../tests/conformance/kafka/workers.sh", import.meta.url));
-/** Time without a job after which a worker gives up, in milliseconds. A crashed member leaves within 6 s. */
+/** Idle time after which a worker exits, in milliseconds. A crashed member is removed within 6 s. */
 const IDLE_MS = 30_000;
 
 const { missing, tools } = await findTools(new Set(["kafka"]));
 if (missing.size > 0) throw new Error(`Kafka is not available: ${missing.get("kafka")}`);
 
-/** Returns whether all good jobs were finished. */
+/** Returns whether all valid messages were processed. */
 async function runAgainst(name: string, kind: ServerKind): Promise<boolean> {
   const server = await kind.start({ folder: await Deno.makeTempDir(), tools });
   try {

@@ -1,8 +1,8 @@
 /**
- * Measures the speed of Raft: `deno task benchmarks raft`.
+ * `deno task benchmarks raft`: measures Raft's performance.
  *
- * 1. Proposals through three cores with network and disk in memory, in batches of 64.
- * 2. Memory and disk space during a million commands through one driver, on the real store and a real disk.
+ * 1. Proposal throughput of three Raft cores with an in-memory network and disk, in batches of 64.
+ * 2. Memory and disk usage for a million commands through one driver, on the real log store and a real disk.
  *
  * @module
  */
@@ -31,14 +31,14 @@ function benchCore(options: { proposals: number; codec: boolean }): void {
   const seconds = (performance.now() - start) / 1000;
   const { log } = group.cores[0]!.state;
   console.log(
-    `core, ${options.codec ? "messages encoded" : "messages as values"}: ` +
+    `core, ${options.codec ? "messages encoded" : "messages not encoded"}: ` +
       `${Math.round(options.proposals / seconds)} proposals/s ` +
       `(${options.proposals} of ${COMMAND_BYTES} B in batches of ${BATCH}, applied on ` +
-      `${group.applied.join(" ")}, ${log.length} entries held)`,
+      `${group.applied.join(" ")}, ${log.length} entries retained)`,
   );
 }
 
-/** Shows whether the log stays short on disk and in memory. */
+/** Measures whether the log stays bounded on disk and in memory. */
 async function benchFlatness(options: { commands: number }): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "raft_bench_" });
   const clock = new RealClock();
@@ -81,7 +81,7 @@ async function benchFlatness(options: { commands: number }): Promise<void> {
     `one node, ${disk.backend} disk, synced: ${
       Math.round(options.commands / seconds)
     } commands/s ` +
-      `in waves of 1000`,
+      `in batches of 1000`,
   );
   await node.stop();
   await store.close();

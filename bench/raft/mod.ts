@@ -1,5 +1,5 @@
 /**
- * Three cores with network and disk in memory, to measure the core alone (main.ts).
+ * Three Raft cores with an in-memory network and disk, which main.ts uses to measure the core in isolation.
  *
  * @module
  */
@@ -10,13 +10,13 @@ import { decodeMessage, encodeMessage } from "../../raft/message_codec.ts";
 import type { Message } from "../../raft/messages.ts";
 
 export interface GroupOptions {
-  /** Encode and decode every message. */
+  /** Whether to encode and decode every message. */
   codec: boolean;
-  /** Entries between two snapshots, which are small. */
+  /** Number of entries between snapshots. The snapshots are small. */
   snapshotEntries: number;
 }
 
-/** Three cores that work synchronously. */
+/** Three Raft cores that run synchronously. */
 export class CoreGroup {
   readonly cores: RaftCore[];
   readonly #options: GroupOptions;
@@ -41,7 +41,7 @@ export class CoreGroup {
 
   propose(commands: readonly Uint8Array[]): void {
     const result = this.cores[0]!.propose(commands);
-    if (!result.ok) throw new Error(`refused: ${result.reason}`);
+    if (!result.ok) throw new Error(`rejected: ${result.reason}`);
   }
 
   /** Processes messages and writes until none are left. */

@@ -1,11 +1,11 @@
 /**
- * `deno task benchmarks raft-processes`: measures Raft on three processes: rates, idle cost, failover times.
+ * `deno task benchmarks raft-processes`: measures throughput, idle CPU and failover time of three Raft processes.
  *
  * @module
  */
 
 // deno-lint-ignore-file no-console
-import { processorUsOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
 import { pause, ProcessGroup } from "../../tests/raft_real/mod.ts";
 
 const ROUNDS = 10;
@@ -19,11 +19,11 @@ async function untilLeader(group: ProcessGroup, startMs: number): Promise<number
 const group = await ProcessGroup.start({ size: 3, snapshotEntries: 10_000 });
 try {
   await pause(2000);
-  const usedUs = () => group.ids.map((id) => processorUsOf(group.pid(id)));
+  const usedUs = () => group.ids.map((id) => cpuTimeUsOf(group.pid(id)));
   const idleStartUs = usedUs();
   await pause(IDLE_MS);
   const idle = usedUs().map((us, i) => `${((us - idleStartUs[i]!) / 10 / IDLE_MS).toFixed(2)} %`);
-  console.log(`idle, CPU of a core: ${idle.join(", ")}`);
+  console.log(`idle CPU, share of a core: ${idle.join(", ")}`);
 
   for (const clients of [1, 16, 64, 256]) {
     const load = await group.ask(group.leader()!, { op: "load", clients, seconds: 5 }, 30_000);
@@ -46,7 +46,7 @@ try {
     await Promise.all(group.ids.map((id) => group.startMember(id, { bootstrap: false })));
     starts.push(Math.round(await untilLeader(group, performance.now())));
   }
-  console.log(`first leader after three nodes are open, ms: ${starts.join(" ")}`);
+  console.log(`first leader after three nodes have started, ms: ${starts.join(" ")}`);
 } finally {
   await group.stop();
 }

@@ -1,9 +1,9 @@
 /**
- * Runs the steps of `tests/sim/aged_steps.ts` on a simulated cluster of any size, and prints what each costs. The default is
- * 20 TB on three nodes together, and two million segments in the bucket. That needs about 3 GB of memory. Exits with 1 if a
- * step fails.
+ * Runs the steps of `tests/sim/aged_steps.ts` on a simulated cluster of any size, and prints the cost of each. The
+ * default is a total of 20 TB on three nodes and two million segments in the bucket, which needs about 3 GB of memory.
+ * Exits with 1 if a step fails.
  *
- * `deno task benchmarks aged-cluster [TB a node] [segments] [partitions] [segment MiB] [--log]`
+ * `deno task benchmarks aged-cluster [TB per node] [segments] [partitions] [segment MiB] [--log]`
  *
  * @module
  */
@@ -21,12 +21,12 @@ const onLine = Deno.args.includes("--log") ? console.log : undefined;
 async function timed<T>(name: string, run: () => Promise<T>): Promise<T> {
   const before = process.cpuUsage(), result = await run();
   const { system, user } = process.cpuUsage(before);
-  console.log(`ok ${name}: ${((system + user) / 1e6).toFixed(1)} s of processor time`);
+  console.log(`ok ${name}: ${((system + user) / 1e6).toFixed(1)} s of CPU time`);
   return result;
 }
 
 const cluster = await timed(
-  "the cluster is made",
+  "create the cluster",
   () => agedCluster("aged", { terabytes, offloaded, partitions, segmentMib, onLine }),
 );
 for (const [name, run] of new AgedSteps(cluster).all) await timed(name, run);

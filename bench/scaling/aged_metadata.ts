@@ -1,12 +1,13 @@
 /**
- * Measures a node whose cluster has millions of segments in its bucket: memory, the longest pause after its start, and a
- * second node that joins. It reads old messages, and waits for a verification and a sweep of the whole bucket. Then it
- * restores the backup. Exits with 1 if a goal is missed. It needs Linux, and about 40 minutes.
+ * Measures a node whose cluster has millions of segments in its bucket: memory, the longest event loop pause after
+ * startup, and the join of a second node. The benchmark reads offloaded messages, waits for a verification and a sweep
+ * of the entire bucket, and then restores the backup. Exits with 1 if a goal is missed. Requires Linux, and takes about
+ * 40 minutes.
  *
  * `deno task benchmarks aged-metadata [segments] [partitions] [seconds]`
  *
- * With `seconds`, it watches the verification and the sweep only for that time, and doesn't restore. Pauses are processor time
- * of the serving thread, so a busy machine doesn't add its waits.
+ * With `seconds`, it observes the verification and the sweep only for that time, and skips the restore. Pauses are
+ * measured in CPU time of the main thread, so other load on the host does not inflate them.
  *
  * @module
  */
@@ -27,21 +28,21 @@ import {
   serveAsS3,
   writeAgedNode,
 } from "../../tests/helpers/aged/mod.ts";
-import { peakBytesOf, processorUsOf, residentBytesOf } from "../../tests/process_usage.ts";
-import { askHttp, metricsOf, valueOf } from "../../tests/cluster/reports.ts";
+import { cpuTimeUsOf, peakBytesOf, residentBytesOf } from "../../tests/process_usage.ts";
+import { metricsOf, requestHttp, valueOf } from "../../tests/cluster/reports.ts";
 import { type Probe, PROBE_PREFIX } from "./probed_node.ts";
 
 const MIB = 2 ** 20;
 const GOALS = { memoryMib: 400, pauseMs: 50 } as const;
 const TIMEOUT_MS = 3_600_000;
 const POLL_MS = 1000;
-/** Latency of a page of a list. A real store takes longer. */
+/** Latency of one page of a list request. A real object store is slower. */
 const LIST_MS = 20;
-/** Partitions whose old messages are read. */
+/** Number of partitions whose offloaded messages are read. */
 const READS = 20;
 const READ_ATTEMPTS = 20;
 
-/** A node with the probe. */
+/** A node that runs with the probe (probed_node.ts). */
 class ProbedNode {
   readonly node: LocalNode;
   readonly #probes: Probe[] = [];
@@ -71,16 +72,16 @@ class ProbedNode {
     this.node.start();
   }
 
-  /** Waits until the node is ready, and the condition holds. */
+  /** Waits until the node is ready and the condition holds. */
   async until(isDone: (port: number) => Promise<boolean>): Promise<void> {
     for (const endMs = Date.now() + TIMEOUT_MS; Date.now() < endMs; await sleep(POLL_MS)) {
       await this.node.ready({ timeoutMs: TIMEOUT_MS });
       if (await isDone(this.node.options.clientPort)) return;
     }
-    throw new Error(`not in time: ${isDone}`);
+    throw new Error(`timed out waiting for ${isDone}`);
   }
 
-  /** Prints the numbers since the last call. Returns whether they meet the goals. */
+  /** Prints the measurements since the last call. Returns whether they meet the goals. */
   async report(phase: string, { mayPause = false } = {}): Promise<boolean> {
     const { options: { nodeId }, pid } = this.node;
     this.node.signal("SIGUSR2");
@@ -93,7 +94,7 @@ class ProbedNode {
         pauseMs.toFixed(0)
       } ms; so far at most ` +
         `${memoryMib.toFixed(0)} MiB, and ${
-          (processorUsOf(pid!) / 1e6).toFixed(1)
+          (cpuTimeUsOf(pid!) / 1e6).toFixed(1)
         } s of processor time ` +
         `(heap ${(heapBytes / MIB).toFixed(0)} MiB, buffers ${(bufferBytes / MIB).toFixed(0)} MiB)`,
     );
@@ -101,20 +102,22 @@ class ProbedNode {
   }
 }
 
-/** The first restore point gets a twin from nine days before. Otherwise the sweep would have no reason to list the segments. */
+/**
+ * Copies the first restore point to nine days earlier. Without an expired one, the sweep would not list the segments.
+ */
 function addExpiredRestorePoint(bucket: AgedBucket, folder: string): void {
   const { put } = bucket;
   bucket.put = async (name, ...rest) => {
     await put.call(bucket, name, ...rest);
-    const moment = parseRestorePointName(name);
-    if (moment === null) return;
+    const restorePoint = parseRestorePointName(name);
+    if (restorePoint === null) return;
     bucket.put = put;
-    const timeMs = moment.timeMs - 9 * 86_400_000;
-    await bucket.copy(name, restorePointObjectName(folder, { ...moment, timeMs }));
+    const timeMs = restorePoint.timeMs - 9 * 86_400_000;
+    await bucket.copy(name, restorePointObjectName(folder, { ...restorePoint, timeMs }));
   };
 }
 
-/** On a busy machine the bucket may answer late. Clients repeat such a read. */
+/** On a busy host, a bucket read may time out. Clients retry such reads. */
 async function firstOffsetFrom(
   client: WalrusClient,
   { offset, partition }: { partition: string; offset: number },
@@ -139,7 +142,7 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   await disk.close();
   const { bucket, clusterId, segmentEntries, snapshotBytes } = aged;
   console.log(
-    `${offloaded * partitions} segments in ${partitions} partitions, made in ` +
+    `${offloaded * partitions} segments in ${partitions} partitions, created in ` +
       `${Math.round(performance.now() - beganMs)} ms. A snapshot has ${
         (snapshotBytes / MIB).toFixed(1)
       } MiB`,
@@ -152,7 +155,7 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   const results: boolean[] = [], first = new ProbedNode(1, { folder, environment });
   nodes.push(first);
   await first.until(async (port) => await valueOf(port, "walrus_leader_partitions") >= partitions);
-  // The first request loads the code of HTTP.
+  // The first request loads the HTTP modules.
   await (await fetch(`http://${first.node.clientAddress}/v1/nodes`)).text();
   results.push(await first.report("start", { mayPause: true }));
 
@@ -161,11 +164,11 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
     const offset = AGED_FIRST_OFFSET + Math.floor(read / READS * offloaded * segmentEntries);
     const partition = `${AGED_TOPIC}/${1 + read % (partitions - 1)}`;
     const first = await firstOffsetFrom(client, { partition, offset });
-    if (first !== offset) throw new Error(`${partition} lacks offset ${offset}`);
+    if (first !== offset) throw new Error(`${partition} is missing offset ${offset}`);
   }
   results.push(await first.report(`reads in ${READS} partitions`));
   await (await fetch(`http://${first.node.clientAddress}/metrics`)).text();
-  results.push(await first.report("a scrape of Prometheus"));
+  results.push(await first.report("a Prometheus scrape"));
   const { clientPort } = first.node.options;
   const snapshots = () =>
     valueOf(clientPort, "walrus_background_job_successes_total", { name: "raft-snapshot" });
@@ -181,13 +184,13 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   const noteEnd = (work: string) => {
     if (!ended.has(work)) {
       console.log(
-        `     the ${work} has ended after ${Math.round((performance.now() - beganMs) / 1000)} s`,
+        `     the ${work} finished after ${Math.round((performance.now() - beganMs) / 1000)} s`,
       );
     }
     ended.add(work);
   };
   const isDone = async () => {
-    const { tieredStorage } = await askHttp<{ tieredStorage: string[] }>(
+    const { tieredStorage } = await requestHttp<{ tieredStorage: string[] }>(
       clientPort,
       "GET /v1/cluster",
     );
@@ -202,7 +205,7 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   });
   const tenths = Map.groupBy(residentMib, (_, at) => Math.floor(10 * at / residentMib.length));
   const peaks = [...tenths.values()].map((tenth) => Math.max(...tenth));
-  console.log(`     the most MiB in each tenth of that time: ${peaks.join(" ")}`);
+  console.log(`     peak MiB in each tenth of that time: ${peaks.join(" ")}`);
   const part = await isDone() ? "" : "a part of ";
   results.push(await first.report(`${part}a verification and a sweep`), bucket.deleted.size === 0);
   console.log(

@@ -1,6 +1,6 @@
 /**
- * What strangers and users with few rights can do to a node. The user `mallory` may use topics, groups and transactions
- * whose names begin with `mallory`, and read the topic `shared`.
+ * Denial-of-service attacks by unauthenticated clients and by a user with few ACLs. The user `mallory` is authorized
+ * for topics, groups and transactional ids with the prefix `mallory`, and can read the topic `shared`.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { concatBytes } from "../../world/mod.ts";
 import { encodeBatch, keyedBatch } from "../../tests/helpers/records/mod.ts";
 import { type Attacker, signed, sleep, zstdBatchOf } from "./attacker.ts";
 
-/** The members of new groups wait this long for others, and a little more, in milliseconds. */
+/** The initial rebalance delay of new groups plus a margin, in milliseconds. */
 const JOINED_MS = 5000;
 /** Duration of the measurement without an attack, in milliseconds. */
 const QUIET_MS = 10_000;
@@ -19,8 +19,8 @@ const HOUR_MS = 3_600_000;
 const ENCODER = new TextEncoder();
 
 /**
- * Prepares an attack, and returns the function that runs it. When all attacks run at once, all are prepared first.
- * Otherwise one could use up the user's partitions, and the others would have no topic.
+ * Prepares an attack, and returns the function that runs it. When attacks run concurrently, all are prepared first.
+ * Otherwise one attack could exhaust the user's partition limit, and the others would have no topic.
  */
 export type Attack = (attacker: Attacker) => Run | Promise<Run>;
 type Run = () => Promise<unknown>;
@@ -34,14 +34,14 @@ const commit = (attacker: Attacker, group: string) =>
     offsets: [{ partition: 0, offset: 0 }],
   });
 
-/** All attacks, by their names in the report. */
+/** All attacks, keyed by their name in the report. */
 export const ATTACKS: Readonly<Record<string, Attack>> = {
-  "nobody attacks": () => () => sleep(QUIET_MS),
-  "strangers ask for the console's files, and read nothing": (attacker) => () => {
+  "no attack": () => () => sleep(QUIET_MS),
+  "unauthenticated requests for console files, never read": (attacker) => () => {
     const request = `GET /main.js HTTP/1.1\r\nHost: 127.0.0.1:${attacker.port}\r\n\r\n`;
     return attacker.sendUnread(300, { bytes: ENCODER.encode(request.repeat(16)), login: false });
   },
-  "a batch with 2,000,000 headers, without a right": (attacker) => {
+  "an unauthorized batch with 2,000,000 headers": (attacker) => {
     const headers = Array(2_000_000).fill({ name: "", value: null });
     const message = { offset: 0, timestampMs: 0, key: null, value: null, headers };
     const batch = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
@@ -54,7 +54,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     await attacker.produce(zstdBatchOf({ headers: { count, bytes } }));
     return () => attacker.http("GET", `${topic}/messages?offset=0&count=1`);
   },
-  "100 batches that unpack to 16 MB each, read as batches and as JSON": async (attacker) => {
+  "100 batches that decompress to 16 MB each, read as batches and as JSON": async (attacker) => {
     const value = new Uint8Array(16_000_000), topic = await attacker.createTopic();
     const bytes = concatBytes([Uint8Array.of(0), signed(value.length), value]);
     await attacker.produce(zstdBatchOf({ headers: { count: 1, bytes } }), { count: 100 });
@@ -63,7 +63,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       await attacker.http("GET", `${topic}/messages?count=100`);
     };
   },
-  "100 batches that unpack to 31 MB each, which is too much": async (attacker) => {
+  "100 batches that decompress to 31 MB each, over the limit": async (attacker) => {
     const batch = zstdBatchOf({ value: letters(31_000_000) });
     await attacker.createTopic();
     return () => attacker.produce(batch, { count: 100 });
@@ -78,10 +78,10 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const kafka = await attacker.connectByKafka();
     const topics = Array.from({ length: 99_000 }, (_, i) => ({ name: `${attacker.name}-${i}` }));
     await kafka.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
-    attacker.note("answered");
+    attacker.note("responded");
   },
   "100,000 consumer groups": (attacker) => async () => {
-    // The first group makes the node coordinate groups.
+    // The first group starts the node's group coordinator.
     await commit(attacker, attacker.name);
     await times(100, async (client) => {
       const kafka = await attacker.connectByKafka();
@@ -98,11 +98,11 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       }
     });
   },
-  "100,000 committed offsets in a topic of others": (attacker) => () =>
+  "100,000 committed offsets in another user's topic": (attacker) => () =>
     times(100, async (client) => {
       for (let i = 0; i < 1000; i++) await commit(attacker, `${attacker.name}-${client}-${i}`);
     }),
-  "200 groups whose members say 4 MB each": async (attacker) => {
+  "200 groups with 4 MB of metadata per member": async (attacker) => {
     const protocols = [{ name: "range", metadata: new Uint8Array(4_000_000) }];
     const member = {
       memberId: "",
@@ -111,12 +111,12 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       sessionTimeoutMs: 1_800_000,
       rebalanceTimeoutMs: 1_800_000,
     };
-    // The first group makes the node coordinate groups.
+    // The first group starts the node's group coordinator.
     await commit(attacker, attacker.name);
     return async () => {
       for (let i = 0; i < 200; i++) {
         const kafka = await attacker.connectByKafka();
-        // The response comes when other members had time to join.
+        // The response arrives after the initial rebalance delay.
         kafka.ask("JoinGroup", 3, { groupId: `${attacker.name}-${i}`, ...member }).then(
           ({ errorCode }) => attacker.note(`code ${errorCode}`),
           () => attacker.note("closed"),
@@ -125,14 +125,14 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       await sleep(JOINED_MS);
     };
   },
-  "1,000 clients that read no answers": async (attacker) => {
+  "1,000 clients that never read responses": async (attacker) => {
     const client = await attacker.connect(), value = "x".repeat(200_000);
     await attacker.createTopic();
     for (let i = 0; i < 100; i++) await attacker.ask(client, `PUT ${attacker.name} ${value}`);
     const path = `topics/${attacker.name}/batches?offset=0`;
     return () => attacker.httpUnread(1000, { method: "GET", path });
   },
-  "10 filters that almost fit a message of 15 MB": async (attacker) => {
+  "10 filters that almost match a message of 15 MB": async (attacker) => {
     const topic = await attacker.createTopic();
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }));
     return () =>
@@ -153,7 +153,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     await attacker.produce(keyedBatch(rows, { codec: "zstd" }));
     return () => times(10, () => attacker.http("GET", `${topic}/keys?search=${"a".repeat(199)}b`));
   },
-  "6 tables of 200,000 keys, asked in turn": async (attacker) => {
+  "round-robin key lookups in 6 topics of 200,000 keys": async (attacker) => {
     const topics: string[] = [];
     const rows = Array.from({ length: 200_000 }, (_, i) => ({ key: `key-${i}`, value: "v" }));
     const batches = Array.from(
@@ -169,7 +169,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       for (const topic of [...topics, ...topics]) await attacker.http("GET", `${topic}/keys/key-1`);
     };
   },
-  "300 waits for a key in 5,000 partitions": async (attacker) => {
+  "300 long polls for a key in 5,000 partitions": async (attacker) => {
     const topic = await attacker.createTopic({ isCompacted: true, partitions: 5000 });
     return () => times(300, (i) => attacker.http("GET", `${topic}/keys/k${i}?wait=5000`));
   },
@@ -185,13 +185,13 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const paths = [`${topic}/messages?offset=0`, `${topic}/messages/live?offset=0`];
     return () => times(2, (i) => attacker.httpUnread(60, { method: "GET", path: paths[i]! }));
   },
-  "60 unread jobs of 15 MB": async (attacker) => {
+  "60 unread queue messages of 15 MB": async (attacker) => {
     const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 60 });
     await attacker.http("PUT", queue, { settings: {} });
     return () => attacker.httpUnread(60, { method: "POST", path: `${queue}/take` });
   },
-  "32 jobs of 15 MB, rejected at once": async (attacker) => {
+  "32 queue messages of 15 MB, rejected together": async (attacker) => {
     const queue = `${await attacker.createTopic()}/queues/${attacker.name}`,
       receipts: string[] = [];
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 32 });
@@ -203,7 +203,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       await sleep(QUIET_MS);
     };
   },
-  "jobs of 1 MB, rejected and sent back in turn": async (attacker) => {
+  "queue messages of 1 MB, repeatedly rejected and redriven": async (attacker) => {
     const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
     await attacker.produce(zstdBatchOf({ value: letters(1_000_000) }), { count: 10 });
     await attacker.http("PUT", queue, { settings: {} });
@@ -214,7 +214,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       }
     };
   },
-  "300 extensions among 16,000 leases, and jobs that are delayed for a year": async (attacker) => {
+  "300 renewals among 16,000 leases, and messages delayed by a year": async (attacker) => {
     const queues = `${await attacker.createTopic()}/queues/${attacker.name}`;
     await attacker.produce(
       keyedBatch(Array.from({ length: 2000 }, () => ({ key: null, value: "job" }))),
@@ -237,7 +237,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       await attacker.http("GET", "queues");
     };
   },
-  "300 commits in a transaction with 460 long offsets": async (attacker) => {
+  "300 commits in a transaction with 460 large offsets": async (attacker) => {
     const { name } = attacker, kafka = await attacker.connectByKafka();
     await attacker.createTopic({ partitions: 460 });
     await kafka.ask("FindCoordinator", 1, { key: name, keyType: 1 });

@@ -1,5 +1,5 @@
 /**
- * What attacks are made of: connections and requests of the user `mallory`.
+ * Building blocks for attacks: connections and requests of the user `mallory`.
  *
  * @module
  */
@@ -15,24 +15,24 @@ import { encodeBatch } from "../../tests/helpers/records/mod.ts";
 export const PASSWORD = "sesame";
 /** How long responses stay unread, in milliseconds. */
 const UNREAD_MS = 5000;
-/** Errors after which Kafka's producers send a batch again. */
+/** The errors that Kafka producers retry. */
 const RETRIABLE_CODES = [2, 5, 6, 7];
 const BATCH_HEADER_BYTES = 61;
 const AUTHORIZATION = `Basic ${btoa(`mallory:${PASSWORD}`)}`;
 const ENCODER = new TextEncoder();
 
-/** One record with an empty value by default. `headers` are encoded already. */
+/** Encodes one record, by default with an empty value. `headers` must already be encoded. */
 export interface RawRecord {
   readonly key?: Uint8Array;
   readonly value?: Uint8Array;
   readonly headers?: { count: number; bytes: Uint8Array };
 }
 
-/** One per attack. */
+/** Sends the requests of one attack, and counts the responses. */
 export class Attacker {
   /** Prefix of this attack's topics and groups. */
   readonly name: string;
-  /** Number of responses by their HTTP status or their first word. They show that an attack has reached its target. */
+  /** Response counts by HTTP status or first word. They confirm that the attack has reached its target. */
   readonly outcomes: Map<string, number> = new Map();
   readonly port: number;
 
@@ -65,7 +65,7 @@ export class Attacker {
     this.note(/^\w*/.exec(await client.ask(request))![0].slice(0, 8));
   }
 
-  /** Sends an HTTP request below `/v1/`. Returns the response's bytes; `null`: the request has failed. */
+  /** Sends an HTTP request to a path under `/v1/`. Returns the response body, or `null` if the request failed. */
   async http(method: string, path: string, body?: unknown): Promise<ArrayBuffer | null> {
     const isBytes = body instanceof Uint8Array;
     const response = await fetch(`http://127.0.0.1:${this.port}/v1/${path}`, {
@@ -78,12 +78,12 @@ export class Attacker {
       body: isBytes ? new Uint8Array(body) : JSON.stringify(body) ?? null,
     }).catch(() => null);
     const bytes = await response?.arrayBuffer().catch(() => null) ?? null;
-    // The node disconnects a client whose request keeps memory for long while others wait for it.
+    // The node disconnects a client whose request holds memory for too long while other requests wait for it.
     this.note(bytes === null ? "closed" : `${response!.status}`);
     return response?.ok ? bytes : null;
   }
 
-  /** Takes jobs, and returns their receipts. `queue` is a path, and may have a query. */
+  /** Acquires messages, and returns their receipts. `queue` is a path with an optional query string. */
   async take(queue: string): Promise<string[]> {
     const bytes = await this.http("POST", queue);
     if (bytes === null) return [];
@@ -114,7 +114,7 @@ export class Attacker {
     }
   }
 
-  /** Sends the same bytes over many connections, and reads nothing. */
+  /** Sends the same bytes over many connections, and never reads the responses. */
   async sendUnread(
     count: number,
     { bytes, login }: { bytes: Uint8Array; login: boolean },
@@ -127,7 +127,7 @@ export class Attacker {
     await sleep(UNREAD_MS);
   }
 
-  /** Sends an HTTP request below `/v1/` over many connections, and reads nothing. */
+  /** Sends an HTTP request to a path under `/v1/` over many connections, and never reads the responses. */
   httpUnread(count: number, { method, path }: { method: string; path: string }): Promise<void> {
     const head =
       `${method} /v1/${path} HTTP/1.1\r\nhost: 127.0.0.1\r\nauthorization: ${AUTHORIZATION}\r\n\r\n`;
@@ -140,7 +140,7 @@ export function sleep(delayMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, delayMs));
 }
 
-/** A batch with one record, compressed with zstd. */
+/** Encodes a batch with one record, compressed with zstd. */
 export function zstdBatchOf({ headers, key, value }: RawRecord): Uint8Array {
   const field = (bytes?: Uint8Array) => bytes ? [signed(bytes.length), bytes] : [Uint8Array.of(1)];
   const body = concatBytes([
@@ -161,7 +161,7 @@ export function zstdBatchOf({ headers, key, value }: RawRecord): Uint8Array {
   return batch;
 }
 
-/** A signed number of a record. */
+/** Encodes a signed varint, as used in records. */
 export function signed(value: number): Uint8Array {
   const bytes: number[] = [];
   let rest = 2 * value;

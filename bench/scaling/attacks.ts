@@ -1,13 +1,13 @@
 /**
- * `deno task benchmarks attacks [--together] [--memory MIB] [--only REGEX] [--script FILE]`: how a node serves
- * others while somebody attacks it. Meanwhile another client sends a `PUT` every 10 ms.
+ * `deno task benchmarks attacks [--together] [--memory MIB] [--only REGEX] [--script FILE]`: measures the latency of a
+ * well-behaved client, which sends a `PUT` every 10 ms, while the node is under attack.
  *
- * Each attack (attack_list.ts) gets a new node. With `--together` all attack one node at once, and the exit code is 1
- * if the node ends, or if the p99 is 100 ms or more. The p99 is that of the first minute or of the whole run, whichever
- * is higher: most attacks have ended after a minute. `--memory` runs the node in a cgroup with that limit. `--script`
- * measures another version: its `main.ts`.
+ * Each attack (attack_list.ts) runs against a new node. With `--together`, all attacks run concurrently against one
+ * node, and the exit code is 1 if the node exits or the p99 is 100 ms or more. The p99 is that of the first minute or
+ * of the entire run, whichever is higher, because most attacks finish within a minute. `--memory` runs the node in a
+ * cgroup with that limit. `--script` takes the `main.ts` of another version to measure.
  *
- * Latencies need a quiet machine. The processor time that the node's main thread spends during a `PUT` depends less on
+ * Latency measurements need an idle host. The CPU time of the node's main thread during a `PUT` is less sensitive to
  * other processes.
  *
  * @module
@@ -42,25 +42,25 @@ const { values } = parseArgs({
 });
 const PUT_EVERY_MS = 10;
 const P99_MS_MAX = 100;
-/** Attacks are ended after this time, without their preparation, in milliseconds. */
+/** Timeout of an attack, excluding its preparation, in milliseconds. */
 const ATTACK_MS_MAX = 120_000;
-/** The `PUT`s of the first minute. */
+/** Number of `PUT` requests in the first minute. */
 const EARLY_PUTS = 60_000 / PUT_EVERY_MS;
-/** Outcomes of a preparation that mean that the attack would miss its target. */
-const REFUSAL = /^([45]\d\d|ERR|closed)$/;
-/** Attacks are ended after this time with their preparation, in milliseconds. */
+/** Responses during preparation that indicate that the attack would miss its target. */
+const REJECTION = /^([45]\d\d|ERR|closed)$/;
+/** Timeout of an attack, including its preparation, in milliseconds. */
 const PROCESS_MS_MAX = 480_000;
-/** What they leave behind may still be at work. */
+/** Time to keep measuring after the attacks, because the work that they caused may still be running. */
 const AFTER_MS = 3000;
 const MIB = 1024 * 1024;
 
-/** For each `PUT`, in milliseconds, in the order of sending. */
+/** Latency of each `PUT` in send order, in milliseconds. */
 interface Latencies {
   wallMs: number[];
   processorMs: number[];
 }
 
-/** Sends a `PUT` every {@link PUT_EVERY_MS}, whatever is unanswered. */
+/** Sends a `PUT` every {@link PUT_EVERY_MS}, regardless of outstanding responses. */
 async function putUntil(
   { pid, port, token }: { pid: number; port: number; token: string },
   isOver: () => boolean,
@@ -83,8 +83,8 @@ async function putUntil(
   };
   try {
     while (!isOver()) {
-      const answer = await client.receive();
-      if (answer !== "OK") throw new Error(answer);
+      const response = await client.receive();
+      if (response !== "OK") throw new Error(response);
       noteNext();
     }
     while (wallMs.length < usedAtSendMs.length) noteNext();
@@ -95,7 +95,7 @@ async function putUntil(
   return { wallMs, processorMs };
 }
 
-/** Runs the attacks in a process of their own, so that they don't delay the other client. */
+/** Runs the attacks in a separate process, so that they do not delay the measuring client. */
 async function spawnAttacks(
   names: readonly string[],
   { onPrepared, port }: { port: number; onPrepared: () => void },
@@ -111,15 +111,17 @@ async function spawnAttacks(
   return success;
 }
 
-/** The main function of that process. A failed preparation ends it with an error. */
+/** The main function of the attacker process. Throws if a preparation fails. */
 async function runAttacks(names: readonly string[], port: number): Promise<void> {
   const prepared = [];
   for (const [number, name] of names.entries()) {
     const attacker = new Attacker(port, `mallory${number}`);
     if (values.together) console.error(`preparing: ${name}`);
     prepared.push({ name, attacker, run: await ATTACKS[name]!(attacker) });
-    const refusal = attacker.outcomes.keys().find((outcome) => REFUSAL.test(outcome));
-    if (refusal !== undefined) throw new Error(`the preparation of "${name}" got ${refusal}`);
+    const rejection = attacker.outcomes.keys().find((outcome) => REJECTION.test(outcome));
+    if (rejection !== undefined) {
+      throw new Error(`the preparation of "${name}" failed with ${rejection}`);
+    }
   }
   print("prepared");
   const timeout = sleep(ATTACK_MS_MAX).then(() => "unfinished");
@@ -146,7 +148,7 @@ async function setUpUsers(address: string, token: string): Promise<void> {
   ]);
 }
 
-/** Returns the cells of a row, and whether the node has met the goal. */
+/** Returns the cells of a table row, and whether the node met the goal. */
 async function measure(
   names: readonly string[],
   cgroup: MemoryCgroup | null,
@@ -161,18 +163,18 @@ async function measure(
   const token = readOwnerToken(node.options.dataDir);
   await setUpUsers(node.clientAddress, token);
   let isOver = false;
-  let puts: Promise<Latencies | Error> = Promise.resolve(new Error("the preparation has failed"));
+  let puts: Promise<Latencies | Error> = Promise.resolve(new Error("the preparation failed"));
   const onPrepared = () => {
     puts = putUntil({ pid, port, token }, () => isOver).catch((error: Error) => error);
   };
   const hasRun = await spawnAttacks(names, { port, onPrepared });
   await sleep(AFTER_MS);
   isOver = true;
-  const ending = cgroup?.oomKills ? "killed at the limit" : "ended";
+  const ending = cgroup?.oomKills ? "OOM-killed" : "exited";
   const peak = node.isRunning ? `${Math.round(peakBytesOf(pid) / MIB)} MiB` : ending;
   const latencies = await puts;
   if (latencies instanceof Error || !hasRun) {
-    const problem = latencies instanceof Error ? latencies.message : "the attack has failed";
+    const problem = latencies instanceof Error ? latencies.message : "the attack failed";
     return { cells: [problem, "", "", "", peak], isGood: false };
   }
   const { processorMs, wallMs } = latencies;
@@ -202,10 +204,10 @@ if (values.attack !== undefined) {
 Deno.mkdirSync(values.dir, { recursive: true });
 const chosen = Object.keys(ATTACKS).filter((name) => new RegExp(values.only).test(name));
 print(
-  "| attack | p99 of another client's PUT | longest | p99 in processor time | longest | peak memory |",
+  "| attack | p99 of another client's PUT | maximum | p99 in CPU time | maximum | peak memory |",
 );
 print(
-  "| ------ | --------------------------- | ------- | --------------------- | ------- | ----------- |",
+  "| ------ | --------------------------- | ------- | --------------- | ------- | ----------- |",
 );
 for (const names of values.together ? [chosen] : chosen.map((name) => [name])) {
   const cgroup = createCgroup();

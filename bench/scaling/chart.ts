@@ -1,12 +1,10 @@
 /**
- * Draws measured points: one line per series, x on a logarithmic scale, y from zero.
+ * Plots measurements as one line per series, with a logarithmic x axis and a y axis that starts at zero.
  *
  * @module
  */
 
-/**
- * Draws a Vega-Lite specification. It runs as its own process, so that only this program downloads a chart library.
- */
+/** Renders a Vega-Lite specification. It runs in a separate process, so only this benchmark downloads the library. */
 const RENDERER = "npm:vega-lite@6.5.0/vl2svg";
 
 /** One measured point. */
@@ -48,6 +46,8 @@ export async function renderChart(points: readonly Point[], texts: ChartTexts): 
   }).spawn();
   const input = new Response(JSON.stringify(spec)).body!.pipeTo(renderer.stdin);
   const [{ success, stdout }] = await Promise.all([renderer.output(), input]);
-  if (!success) throw new Error(`${RENDERER} could not draw "${texts.title}"; see its error above`);
+  if (!success) {
+    throw new Error(`${RENDERER} failed to render "${texts.title}"; see its error above`);
+  }
   return new TextDecoder().decode(stdout);
 }

@@ -1,6 +1,7 @@
 /**
- * `deno task benchmarks groups [--groups N] [--members N] [--seconds N]`: what many consumer groups cost one node.
- * Members join together, send heartbeats every three seconds as Kafka's clients do, and then one of each group leaves.
+ * `deno task benchmarks groups [--groups N] [--members N] [--seconds N]`: measures the cost of many consumer groups on
+ * one node. All members join concurrently and send a heartbeat every three seconds, as Kafka clients do. Then one
+ * member of each group leaves.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts
 import { print, RealClock } from "../../world/real/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
 import { connectKafka, READY_TIMEOUT_MS, STOP_TIMEOUT_MS } from "../../tests/cluster/mod.ts";
-import { processorUsOf, residentBytesOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf, residentBytesOf } from "../../tests/process_usage.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -28,7 +29,7 @@ const { values } = parseArgs({
 const GROUPS = Number(values.groups);
 const MEMBERS = Number(values.members);
 const MEASURED_MS = 1000 * Number(values.seconds);
-/** As in Kafka's clients. */
+/** The default of the Kafka clients. */
 const HEARTBEAT_MS = 3000;
 const SESSION_MS = 45_000;
 const IDLE_MS = 5000;
@@ -36,7 +37,7 @@ const CONNECTING_AT_ONCE = 50;
 const MIB = 1024 * 1024;
 const TOPIC = "orders";
 
-/** A consumer that only keeps its place in its group. */
+/** A consumer that only maintains its group membership. */
 class Member {
   readonly #connection: KafkaConnection;
   readonly #groupId: string;
@@ -47,7 +48,7 @@ class Member {
   isGone = false;
   heartbeats = 0;
 
-  /** How often it was silent for too long: then this program was too slow. */
+  /** Number of session timeouts, which indicate that the benchmark itself was too slow. */
   removals = 0;
 
   constructor(connection: KafkaConnection, groupId: string, clock: Clock) {
@@ -114,17 +115,17 @@ class Member {
   }
 }
 
-/** One partition of {@link TOPIC}, as consumers write it. */
+/** One partition of {@link TOPIC}, in the consumer protocol's encoding. */
 function assignmentOf(partition: number): Uint8Array {
   const name = new TextEncoder().encode(TOPIC);
   const head = [0, 0, 0, 0, 0, 1, 0, name.length];
   return Uint8Array.of(...head, ...name, 0, 0, 0, 1, 0, 0, 0, partition, 0, 0, 0, 0);
 }
 
-/** Processor time and memory of the node. */
+/** Returns the node's CPU time and memory. */
 function usageOf(pid: number): { cpuMs: number; residentMb: number } {
   return {
-    cpuMs: processorUsOf(pid) / 1000,
+    cpuMs: cpuTimeUsOf(pid) / 1000,
     residentMb: Math.round(residentBytesOf(pid) / MIB),
   };
 }
@@ -143,7 +144,7 @@ async function measure(node: LocalNode): Promise<void> {
   const client = await WalrusClient.connect(node.clientAddress);
   await client.register(TOPIC, { partitions: MEMBERS });
   const first = await connectKafka(clientPort);
-  // As all clients do. From then on there is a coordinator.
+  // All clients send this request first. It starts the coordinator.
   await first.ask("FindCoordinator", 2, { key: "group-0" });
   first.close();
   const pid = node.pid!;
@@ -164,7 +165,7 @@ async function measure(node: LocalNode): Promise<void> {
   await sleep(clock, IDLE_MS);
   const joining = usageOf(pid);
   const idleCores = (joining.cpuMs - idleMs) / IDLE_MS;
-  show("processor time while they are silent", `${idleCores.toFixed(3)} cores`);
+  show("CPU with idle connections", `${idleCores.toFixed(3)} cores`);
   for (const member of members) {
     member.run().catch((error) => {
       if (!member.isGone) throw error;
@@ -172,9 +173,9 @@ async function measure(node: LocalNode): Promise<void> {
   }
   const joinedMs = await untilStable(members, clock);
   const joined = usageOf(pid);
-  show(`all are in ${GROUPS} groups after`, `${joinedMs} ms`);
-  show("processor time for that", `${joined.cpuMs - joining.cpuMs} ms`);
-  show("memory then", `${joined.residentMb} MB`);
+  show(`time to join ${GROUPS} groups`, `${joinedMs} ms`);
+  show("CPU time to join", `${joined.cpuMs - joining.cpuMs} ms`);
+  show("memory after joining", `${joined.residentMb} MB`);
 
   const heartbeats = () => members.reduce((sum, member) => sum + member.heartbeats, 0);
   await sleep(clock, 2 * HEARTBEAT_MS);
@@ -185,24 +186,24 @@ async function measure(node: LocalNode): Promise<void> {
   const count = after.heartbeats - before.heartbeats;
   const cpuMs = after.cpuMs - before.cpuMs;
   show("heartbeats per second", (count / seconds).toFixed(0));
-  show("processor time with them", `${(cpuMs / seconds / 1000).toFixed(3)} cores`);
-  show("for each", `${(1000 * cpuMs / count).toFixed(0)} µs`);
+  show("CPU with heartbeats", `${(cpuMs / seconds / 1000).toFixed(3)} cores`);
+  show("CPU time per heartbeat", `${(1000 * cpuMs / count).toFixed(0)} µs`);
 
   const leaving = usageOf(pid);
   await Promise.all(members.slice(0, GROUPS).map((member) => member.leave()));
-  // The others hear of it with their next heartbeat.
+  // The other members detect the rebalance at their next heartbeat.
   await sleep(clock, HEARTBEAT_MS);
   const leftMs = await untilStable(members, clock) + HEARTBEAT_MS;
   const left = usageOf(pid);
-  show("one of each group leaves: all stable after", `${leftMs} ms`);
-  show("processor time for that", `${left.cpuMs - leaving.cpuMs} ms`);
+  show("time to rebalance all groups after a leave", `${leftMs} ms`);
+  show("CPU time to rebalance", `${left.cpuMs - leaving.cpuMs} ms`);
   const removals = members.reduce((sum, member) => sum + member.removals, 0);
-  show("members that were too slow", `${removals}`);
-  show("memory in the end", `${left.residentMb} MB`);
+  show("session timeouts", `${removals}`);
+  show("final memory", `${left.residentMb} MB`);
 
   const startMs = clock.nowMs();
   const { total } = await client.http<GroupPage>("GET /v1/groups");
-  show(`HTTP tells of ${total} groups in`, `${Math.round(clock.nowMs() - startMs)} ms`);
+  show(`time to list ${total} groups over HTTP`, `${Math.round(clock.nowMs() - startMs)} ms`);
   await client.close();
   for (const member of members) member.isGone = true;
 }

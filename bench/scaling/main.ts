@@ -1,7 +1,7 @@
 /**
- * `deno task benchmarks scaling [--seconds N] [--only NAME] [--dir D] [--out D]`: measures how cost grows
- * with connections, topics, message length, segments and nodes. Writes `scaling.json`, and an SVG for each. One
- * machine runs all nodes and the load, so rates fall when they have to share its cores.
+ * `deno task benchmarks scaling [--seconds N] [--only NAME] [--dir D] [--out D]`: measures how cost scales with
+ * connections, topics, message size, segments and nodes. Writes `scaling.json` and one SVG chart per dimension. All
+ * nodes and the load generator run on one host, so throughput drops when they compete for its cores.
  *
  * @module
  */
@@ -9,7 +9,7 @@
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { WalrusClient } from "../../client/mod.ts";
-import { Burden } from "./burdens.ts";
+import { PassiveClients } from "./passive_clients.ts";
 import { type ChartTexts, type Point, renderChart } from "./chart.ts";
 import { MeasuredCluster } from "./nodes.ts";
 import { print } from "../../world/real/mod.ts";
@@ -32,7 +32,7 @@ interface Load {
   topics: number;
 }
 
-/** The part of its JSON output that is used here. */
+/** The fields of the JSON output of `walrus bench` that this benchmark uses. */
 interface BenchResponse {
   messages_per_second: number;
   megabytes_per_second: number;
@@ -43,11 +43,11 @@ interface BenchResponse {
 interface Measurement extends BenchResponse {
   x: number;
   residentBytes: number;
-  /** How much the resident memory grew through what is measured. */
+  /** Growth of resident memory due to the measured factor. */
   moreBytes?: number;
-  /** The p99 of the same load on the same node just before, without what is measured. */
+  /** Baseline p99: the same load on the same node, just before the measured factor is added. */
   p99WithoutMs?: number;
-  /** The length of the `STATE` report, in the sweep over segments. */
+  /** Size of the `STATE` response, in the sweep over segments. */
   stateBytes?: number;
 }
 
@@ -58,7 +58,7 @@ interface Sweep extends ChartTexts {
 }
 
 const BASE: Load = { connections: 64, depth: 16, size: 726, topics: 1 };
-/** Requests in flight on all connections together, when there are many connections. */
+/** Total number of requests in flight when there are many connections. */
 const IN_FLIGHT_TOTAL = 4096;
 /** A load that doesn't saturate the node. */
 const SMALL: Load = { ...BASE, depth: 1 };
@@ -92,7 +92,7 @@ const SWEEPS: Record<string, Sweep> = {
   },
   size: {
     title: "One node, synced, 64 connections × 16 (× 1 from 64 KiB)",
-    x: "bytes of a message",
+    x: "message size, bytes",
     y: "MB/s",
     xs: [10, 100, 1000, 10_000, 65_536, 1_048_576],
     measure: (x) =>
@@ -100,7 +100,7 @@ const SWEEPS: Record<string, Sweep> = {
     series: { "MB/s": (m) => m.megabytes_per_second },
   },
   segments: {
-    title: `One node that holds sealed segments of ${ENTRIES_PER_SEGMENT} messages`,
+    title: `One node with sealed segments of ${ENTRIES_PER_SEGMENT} messages`,
     x: "segments",
     y: "messages/s",
     xs: [1, 10, 100, 1000, 10_000],
@@ -116,13 +116,13 @@ const SWEEPS: Record<string, Sweep> = {
     series: { "MiB more": (m) => m.moreBytes! / MIB },
   },
   deaf: {
-    title: "One node, 64 connections × 1, beside clients that never read responses",
+    title: "One node, 64 connections × 1, with clients that never read responses",
     x: "clients that never read",
-    y: "p99 of the others, ms",
+    y: "p99 of other clients, ms",
     xs: [1, 10, 100, 1000],
     measure: measureDeaf,
     series: {
-      "beside them": (m) => m.latency_ms.p99,
+      "with them": (m) => m.latency_ms.p99,
       "without them": (m) => m.p99WithoutMs!,
     },
   },
@@ -138,11 +138,11 @@ const SWEEPS: Record<string, Sweep> = {
 
 async function onCluster(nodes: number, x: number, { load }: { load: Load }): Promise<Measurement> {
   await using cluster = await MeasuredCluster.start({ directory: values.dir, nodes });
-  const answer = await bench(cluster.addresses, load);
-  return { x, ...answer, residentBytes: cluster.residentBytes() };
+  const response = await bench(cluster.addresses, load);
+  return { x, ...response, residentBytes: cluster.residentBytes() };
 }
 
-/** Fills segments until there are `x`, then measures on top of them. */
+/** Fills segments until there are `x`, and then runs the measurement. */
 async function measureSegments(x: number): Promise<Measurement> {
   const environment = { WALRUS_MAX_SEGMENT_ENTRIES: `${ENTRIES_PER_SEGMENT}` };
   await using cluster = await MeasuredCluster.start({
@@ -160,34 +160,34 @@ async function measureSegments(x: number): Promise<Measurement> {
   }
   const residentBytes = cluster.residentBytes();
   const stateBytes = JSON.stringify(await client.state("full")).length;
-  const answer = await bench(cluster.addresses, BASE);
-  return { x, ...answer, residentBytes, stateBytes };
+  const response = await bench(cluster.addresses, BASE);
+  return { x, ...response, residentBytes, stateBytes };
 }
 
 async function measureIdle(x: number): Promise<Measurement> {
   await using cluster = await MeasuredCluster.start({ directory: values.dir, nodes: 1 });
-  // A first load, so that the memory it leaves allocated isn't counted for the idle connections.
+  // Run a load first, so that the memory it leaves allocated is not attributed to the idle connections.
   await bench(cluster.addresses, SMALL);
   const beforeBytes = cluster.residentBytes();
-  const burden = await Burden.idle(cluster.addresses, x);
+  const clients = await PassiveClients.idle(cluster.addresses, x);
   await cluster.quiet();
   const moreBytes = cluster.residentBytes() - beforeBytes;
-  const answer = await bench(cluster.addresses, SMALL);
-  burden.close();
-  return { x, ...answer, moreBytes, residentBytes: cluster.residentBytes() };
+  const response = await bench(cluster.addresses, SMALL);
+  clients.close();
+  return { x, ...response, moreBytes, residentBytes: cluster.residentBytes() };
 }
 
 async function measureDeaf(x: number): Promise<Measurement> {
   await using cluster = await MeasuredCluster.start({ directory: values.dir, nodes: 1 });
   const without = await bench(cluster.addresses, SMALL);
   const beforeBytes = cluster.residentBytes();
-  const burden = await Burden.deaf(cluster.addresses, { count: x, topic: "bench-0" });
+  const clients = await PassiveClients.deaf(cluster.addresses, { count: x, topic: "bench-0" });
   await cluster.quiet();
-  const answer = await bench(cluster.addresses, SMALL);
+  const response = await bench(cluster.addresses, SMALL);
   const residentBytes = cluster.residentBytes();
   const moreBytes = residentBytes - beforeBytes;
-  burden.close();
-  return { x, ...answer, p99WithoutMs: without.latency_ms.p99, moreBytes, residentBytes };
+  clients.close();
+  return { x, ...response, p99WithoutMs: without.latency_ms.p99, moreBytes, residentBytes };
 }
 
 async function bench(addresses: string, load: Load): Promise<BenchResponse> {

@@ -1,6 +1,6 @@
 /**
- * Runs one node with a bucket in a cgroup, under the full load of honest Kafka clients. Fails if the kernel kills the
- * node, or if a client fails. It needs kcat, and write access to the cgroup file system.
+ * Runs one node with a bucket in a cgroup, under full load from well-behaved Kafka clients. Fails if the kernel kills
+ * the node, or if a client fails. Requires kcat, and write access to the cgroup file system.
  *
  * `deno task benchmarks memory-limit [limit in MiB] [seconds]`
  *
@@ -16,10 +16,10 @@ import { MemoryCgroup } from "../../tests/memory_cgroup.ts";
 const MIB = 1024 * 1024;
 const SAMPLE_MS = 50;
 const TIMEOUT_MS = 120_000;
-/** The exit code of `timeout` when the time is up. */
+/** The exit code of `timeout` when the command times out. */
 const TIMED_OUT = 124;
 
-/** Each topic has its producers, and consumer groups that read all of it. */
+/** The topics. Each has its own producers, and consumer groups that read all its messages. */
 const TOPICS = [
   { name: "small", partitions: 500, bytes: 100, producers: 2, groups: 1, flags: "" },
   {
@@ -38,7 +38,7 @@ const TOPICS = [
 async function main(): Promise<void> {
   const [limitMib = 512, seconds = 60] = Deno.args.map(Number);
   const cgroup = MemoryCgroup.create(limitMib * MIB);
-  if (cgroup === null) throw new Error("can't create a cgroup: run this as root");
+  if (cgroup === null) throw new Error("failed to create a cgroup: run this as root");
   const folder = await Deno.makeTempDir({ prefix: "memory_limit_" });
   await Deno.mkdir(`${folder}/bucket`);
   const [raftPort, clientPort] = findFreePorts(2) as [number, number];
@@ -47,7 +47,7 @@ async function main(): Promise<void> {
     dataDir: `${folder}/node`,
     raftPort,
     clientPort,
-    place: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix: cgroup.wrap([]) },
+    namespace: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix: cgroup.wrap([]) },
     environment: {
       WALRUS_BUCKET: `file://${folder}/bucket`,
       WALRUS_BACKUP_INTERVAL_MS: "5000",
@@ -58,7 +58,7 @@ async function main(): Promise<void> {
     onLine: (line) => /WARN|ERROR|Memory budget/.test(line) && console.log(line),
   });
 
-  /** Runs a shell command, in which `$KCAT` ends after the load's time. Returns whether it ran that long. */
+  /** Runs a shell command in which `$KCAT` is stopped at the end of the load. Returns whether it ran until then. */
   async function runClient(command: string): Promise<boolean> {
     const kcat = `timeout ${seconds} kcat -b ${node.clientAddress} -X message.max.bytes=16000000 ` +
       "-X queue.buffering.max.kbytes=32768";
@@ -86,7 +86,7 @@ async function main(): Promise<void> {
         body: JSON.stringify({ name, partitions, settings }),
       });
       const text = await created.text();
-      if (!created.ok) throw new Error(`can't create ${name}: ${text}`);
+      if (!created.ok) throw new Error(`failed to create ${name}: ${text}`);
       const lines = Array.from(
         { length: Math.ceil(16e6 / bytes) },
         (_, key) => `${key}:`.padEnd(bytes, "x"),

@@ -1,16 +1,16 @@
 /**
- * Starts clusters of any size on this machine, to measure them.
+ * Starts local clusters of any size for benchmarks.
  *
  * @module
  */
 
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
-import { processorUsOf, residentBytesOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf, residentBytesOf } from "../../tests/process_usage.ts";
 
 const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
 
-/** A cluster in a folder that is removed when its nodes stop. */
+/** A cluster in a temporary directory, which is removed when the nodes stop. */
 export class MeasuredCluster {
   readonly nodes: readonly LocalNode[];
   readonly #folder: string;
@@ -20,14 +20,14 @@ export class MeasuredCluster {
     this.#folder = folder;
   }
 
-  /** Starts the nodes one after the other. @throws {FailureError} if one isn't ready in time. */
+  /** Starts the nodes sequentially. @throws {FailureError} if a node is not ready in time. */
   static async start(options: {
     directory: string;
     nodes: number;
     environment?: Record<string, string>;
     /** See `LocalNodeOptions`. */
     script?: string;
-    /** Words before each node's command, such as those that put it into a cgroup. */
+    /** Prefix of each node's command line, for example to run the node in a cgroup. */
     prefix?: readonly string[];
   }): Promise<MeasuredCluster> {
     const folder = await Deno.makeTempDir({ dir: options.directory, prefix: "scaling_" });
@@ -42,7 +42,7 @@ export class MeasuredCluster {
         clientPort: ports[2 * i + 1]!,
         environment: options.environment ?? {},
         ...(prefix !== undefined &&
-          { place: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix } }),
+          { namespace: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix } }),
         ...(i > 0 ? { joinPort: ports[0]! } : {}),
         ...(options.script !== undefined && { script: options.script }),
       });
@@ -60,12 +60,12 @@ export class MeasuredCluster {
     return this.nodes.map((node) => node.clientAddress).join(",");
   }
 
-  /** Resident memory of all nodes together, in bytes. */
+  /** Total resident memory of all nodes, in bytes. */
   residentBytes(): number {
     return this.nodes.reduce((sum, { pid }) => sum + residentBytesOf(pid!), 0);
   }
 
-  /** Resolves when all nodes together have taken less than half a core for a second. */
+  /** Resolves when the nodes have used less than half a core in total for one second. */
   async quiet(): Promise<void> {
     for (let second = 0; second < QUIET_SECONDS_MAX; second++) {
       const beforeUs = this.#processorUs();
@@ -75,7 +75,7 @@ export class MeasuredCluster {
   }
 
   #processorUs(): number {
-    return this.nodes.reduce((sum, { pid }) => sum + (pid === null ? 0 : processorUsOf(pid)), 0);
+    return this.nodes.reduce((sum, { pid }) => sum + (pid === null ? 0 : cpuTimeUsOf(pid)), 0);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -84,7 +84,7 @@ export class MeasuredCluster {
   }
 }
 
-/** Half of what one core can do in a second. */
+/** Half a core for one second. */
 const QUIET_US = 500_000;
-/** If a node is still busy after this time, it is measured anyway. */
+/** If the nodes are still busy after this time, the measurement starts anyway. */
 const QUIET_SECONDS_MAX = 60;

@@ -1,5 +1,5 @@
 /**
- * Writes to thousands of partitions at the same time, over a few connections, and knows when each of them took a message.
+ * Writes to thousands of partitions concurrently over a few connections, and tracks when each one accepts a message.
  *
  * @module
  */
@@ -9,11 +9,11 @@ import { concatBytes, type Connection, parseAddress } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
-/** Pause before partitions that refused a message get it again, milliseconds. */
+/** Backoff before a rejected message is retried, in milliseconds. */
 const RETRY_MS = 100;
 const O = 0x4f;
 
-/** Connections that share the partitions. */
+/** A set of connections, each of which writes to a subset of the partitions. */
 export class PartitionWriters {
   readonly #writers: readonly PartitionWriter[];
 
@@ -21,7 +21,7 @@ export class PartitionWriters {
     this.#writers = writers;
   }
 
-  /** Connects to the nodes in turn. `partitions`: their names, as in `PUT logs/3 …`. */
+  /** Connects to the nodes round-robin. `partitions` contains names in the format of `PUT logs/3 …`. */
   static async connect(
     addresses: readonly string[],
     { connections, partitions, payload }: {
@@ -41,15 +41,15 @@ export class PartitionWriters {
   }
 
   /**
-   * Sends a message to each partition, again and again until it is acknowledged. Returns when the last one was, and how
-   * many attempts failed. Milliseconds by `performance.now()`.
+   * Sends one message to each partition, and retries until it is acknowledged. Returns the time of the last
+   * acknowledgement (from `performance.now()`, in milliseconds) and the number of failed attempts.
    */
-  async untilAllTook(): Promise<{ endMs: number; refused: number }> {
-    const refused = await Promise.all(this.#writers.map((writer) => writer.untilAllTook()));
-    return { endMs: performance.now(), refused: refused.reduce((sum, count) => sum + count, 0) };
+  async untilAllAccepted(): Promise<{ endMs: number; rejected: number }> {
+    const rejected = await Promise.all(this.#writers.map((writer) => writer.untilAllAccepted()));
+    return { endMs: performance.now(), rejected: rejected.reduce((sum, count) => sum + count, 0) };
   }
 
-  /** Keeps `depth` requests in flight on each connection, to one partition after the other. Returns messages per second. */
+  /** Keeps `depth` requests in flight per connection, round-robin over the partitions. Returns messages per second. */
   async rate({ depth, warmUpMs, forMs }: {
     depth: number;
     warmUpMs: number;
@@ -72,7 +72,7 @@ export class PartitionWriters {
   }
 }
 
-/** One connection. */
+/** Writes to its partitions over one connection. */
 class PartitionWriter {
   acknowledged = 0;
   isStopped = false;
@@ -80,8 +80,8 @@ class PartitionWriter {
   /** One request for each partition. */
   readonly #requests: readonly Uint8Array[];
   readonly #reader = new FrameReader();
-  /** The last answer that wasn't `OK`. */
-  #refusal = "";
+  /** The last response other than `OK`. */
+  #rejection = "";
 
   constructor(connection: Connection, partitions: readonly string[], payload: Uint8Array) {
     this.#connection = connection;
@@ -92,18 +92,18 @@ class PartitionWriter {
     });
   }
 
-  async untilAllTook(): Promise<number> {
-    let refused = 0;
+  async untilAllAccepted(): Promise<number> {
+    let rejected = 0;
     for (let left = this.#requests; left.length > 0;) {
       const written = this.#connection.write(concatBytes(left));
-      const isTaken: boolean[] = [];
-      while (isTaken.length < left.length) isTaken.push(...await this.#answers());
+      const isAccepted: boolean[] = [];
+      while (isAccepted.length < left.length) isAccepted.push(...await this.#responses());
       await written;
-      left = left.filter((_, i) => !isTaken[i]);
-      refused += left.length;
+      left = left.filter((_, i) => !isAccepted[i]);
+      rejected += left.length;
       if (left.length > 0) await pause(RETRY_MS);
     }
-    return refused;
+    return rejected;
   }
 
   async run(depth: number): Promise<void> {
@@ -114,11 +114,11 @@ class PartitionWriter {
       });
       outstanding += room;
       if (room > 0) await this.#connection.write(concatBytes(batch));
-      const answers = await this.#answers();
-      if (!answers.every(Boolean)) throw new Error(`a message was refused: ${this.#refusal}`);
-      this.acknowledged += answers.length;
-      outstanding -= answers.length;
-      room = this.isStopped ? 0 : answers.length;
+      const responses = await this.#responses();
+      if (!responses.every(Boolean)) throw new Error(`a message was rejected: ${this.#rejection}`);
+      this.acknowledged += responses.length;
+      outstanding -= responses.length;
+      room = this.isStopped ? 0 : responses.length;
     }
   }
 
@@ -126,19 +126,19 @@ class PartitionWriter {
     this.#connection.close();
   }
 
-  /** The answers in the next read: whether each is `OK`. */
-  async #answers(): Promise<boolean[]> {
+  /** Reads from the socket once, and returns whether each received response is `OK`. */
+  async #responses(): Promise<boolean[]> {
     const count = await this.#connection.read(this.#reader.space());
     if (count === null) throw new Error(`${this.#connection.remote} closed the connection`);
     this.#reader.filled(count);
-    const answers: boolean[] = [];
+    const responses: boolean[] = [];
     while (this.#reader.next() === "frame") {
       const { bytes, end, start } = this.#reader;
       const isOk = bytes[start] === O;
-      if (!isOk) this.#refusal = new TextDecoder().decode(bytes.subarray(start, end));
-      answers.push(isOk);
+      if (!isOk) this.#rejection = new TextDecoder().decode(bytes.subarray(start, end));
+      responses.push(isOk);
     }
-    return answers;
+    return responses;
   }
 }
 

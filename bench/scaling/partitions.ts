@@ -1,8 +1,8 @@
 /**
- * `deno task benchmarks partitions [--partitions N] [--only one|three] [--rate-seconds N] [--script FILE]`: what
- * thousands of partitions cost a node alone, and a cluster of three with three replicas: memory, the time to start
- * again, and the time until others lead all that a killed node led. `--script` replaces `main.ts`, for example by one
- * with a profiler.
+ * `deno task benchmarks partitions [--partitions N] [--only one|three] [--rate-seconds N] [--script FILE]`: measures
+ * the cost of thousands of partitions on a single node, and on three nodes with replication factor 3. It reports
+ * memory, restart time, and the time to fail over all partitions of a killed node. `--script` replaces `main.ts`, for
+ * example with a version that runs a profiler.
  *
  * @module
  */
@@ -52,7 +52,7 @@ function showMemory(cluster: MeasuredCluster, when: string): void {
 /** Writes to every partition through these nodes, until each has acknowledged a message. */
 async function writeToAll(cluster: MeasuredCluster, nodes: readonly number[]): Promise<number> {
   const writers = await connect(cluster, MANY, nodes);
-  const { endMs } = await writers.untilAllTook();
+  const { endMs } = await writers.untilAllAccepted();
   writers.close();
   return endMs;
 }
@@ -80,7 +80,7 @@ async function measureRates(cluster: MeasuredCluster, nodes: readonly number[]):
   }
   const [one, many] = rates as [number, number];
   show("messages/s to one partition", one.toFixed(0));
-  show(`messages/s to all in turn`, `${many.toFixed(0)}, ${(many / one).toFixed(2)} ×`);
+  show(`messages/s round-robin to all`, `${many.toFixed(0)}, ${(many / one).toFixed(2)} ×`);
 }
 
 /** Every connection writes to the same partition. */
@@ -94,18 +94,18 @@ async function create(cluster: MeasuredCluster): Promise<void> {
   showMemory(cluster, "before");
   const startMs = performance.now();
   await client.register("many", { partitions: PARTITIONS });
-  showSince(`${PARTITIONS} partitions are created`, startMs);
+  showSince(`${PARTITIONS} partitions created after`, startMs);
   const endMs = await writeToAll(cluster, cluster.nodes.map((_, i) => i + 1));
-  showSince("… and all have taken a message", startMs, endMs);
+  showSince("… and all accepted a message after", startMs, endMs);
   await cluster.quiet();
-  showMemory(cluster, "at rest");
+  showMemory(cluster, "when idle");
 }
 
-/** How many partitions each node leads, in the order of ids. */
-async function leads(cluster: MeasuredCluster): Promise<number[]> {
+/** Returns the number of partitions that each node leads, ordered by node id. */
+async function leaderCount(cluster: MeasuredCluster): Promise<number[]> {
   await using client = await WalrusClient.connect(cluster.addresses);
   const { nodes } = await client.http<NodePage>("GET /v1/nodes");
-  return nodes.toSorted((a, b) => a.id - b.id).map((node) => node.leads);
+  return nodes.toSorted((a, b) => a.id - b.id).map((node) => node.leaderCount);
 }
 
 async function measureRestart(cluster: MeasuredCluster, id: number): Promise<void> {
@@ -113,25 +113,25 @@ async function measureRestart(cluster: MeasuredCluster, id: number): Promise<voi
   const startMs = performance.now();
   node.start();
   await node.ready({ timeoutMs: READY_TIMEOUT_MS, isReady: hasLeader });
-  showSince(`node ${id} is ready again after`, startMs);
+  showSince(`node ${id} restarted after`, startMs);
   const endMs = await writeToAll(cluster, [id]);
-  showSince("… and has taken a message for each partition after", startMs, endMs);
-  showMemory(cluster, "after that");
+  showSince("… and all partitions accepted a message after", startMs, endMs);
+  showMemory(cluster, "after the restart");
 }
 
 async function measureFailover(cluster: MeasuredCluster, id: number): Promise<void> {
-  const { [id - 1]: count } = await leads(cluster);
+  const { [id - 1]: count } = await leaderCount(cluster);
   const survivors = cluster.nodes.flatMap((node, i) => node.isRunning && i !== id - 1 ? i + 1 : []);
   const writers = await connect(cluster, MANY, survivors);
   const startMs = performance.now();
   await cluster.nodes[id - 1]!.kill();
-  const { endMs, refused } = await writers.untilAllTook();
+  const { endMs, rejected } = await writers.untilAllAccepted();
   writers.close();
-  const what = `node ${id} is killed, which led ${count}: all take messages after`;
+  const what = `killed node ${id} (leader of ${count}): all writable after`;
   showSince(what, startMs, endMs);
-  if (refused > 0) show("… refused until then", `${refused}`);
+  if (rejected > 0) show("… rejected requests", `${rejected}`);
   await cluster.quiet();
-  showMemory(cluster, "after that");
+  showMemory(cluster, "after the failover");
 }
 
 const hasLeader = (metrics: { current_leader?: unknown }) =>
@@ -153,11 +153,11 @@ async function measureThree(): Promise<void> {
   showMemory(cluster, "after load");
   await measureFailover(cluster, 3);
   await measureRestart(cluster, 3);
-  // When the others stop at the same time, node 1 leads everything.
+  // When the other two nodes stop simultaneously, node 1 leads all partitions.
   const startMs = performance.now();
   const others = cluster.nodes.slice(1);
   await Promise.all(others.map((node) => node.stop({ timeoutMs: STOP_TIMEOUT_MS })));
-  showSince("nodes 2 and 3 have handed over and stopped after", startMs);
+  showSince("controlled shutdown of nodes 2 and 3 took", startMs);
   for (const node of others) node.start();
   for (const node of others) {
     await node.ready({ timeoutMs: READY_TIMEOUT_MS, isReady: hasLeader });

@@ -1,22 +1,23 @@
 /**
- * `walrus` with a probe, for `LocalNodeOptions.script`. It needs Linux.
+ * Runs `walrus` with a probe, for use as `LocalNodeOptions.script`. Requires Linux.
  *
- * - At SIGUSR2 it prints a line with {@link PROBE_PREFIX} and a {@link Probe}, and begins anew.
- * - At SIGWINCH Raft takes a snapshot at its next entry. With a large state that comes by itself only every few weeks.
+ * - On SIGUSR2, it prints a line with {@link PROBE_PREFIX} and a {@link Probe}, and resets the measurements.
+ * - On SIGWINCH, Raft takes a snapshot at its next entry. With a large state, that otherwise happens only every few
+ *   weeks.
  *
  * @module
  */
 
 import { start } from "../../cli/mod.ts";
 
-/** What a line of the probe begins with. */
+/** The prefix of the probe's output lines. */
 export const PROBE_PREFIX = "PROBE ";
 
-/** What was measured since the last line. */
+/** The measurements since the previous line. */
 export interface Probe {
-  /** The most processor time that the serving thread has used between two turns of a timer. Other processes don't change it. */
+  /** Maximum CPU time of the main thread between two timer ticks. Other processes do not affect it. */
   readonly pauseMs: number;
-  /** The serving thread's heap, and its buffers. */
+  /** Size of the main thread's heap and buffers. */
   readonly heapBytes: number;
   readonly bufferBytes: number;
 }

@@ -1,9 +1,9 @@
 /**
- * `deno task benchmarks lone-appends [--seconds N]`: the processor time of an append when thousands of partitions
- * take one message each, without sockets. It compares the store with a prototype that does the least: it handles `PUT`
- * requests in one loop, and keeps what it knows of a partition in arrays of numbers instead of objects.
+ * `deno task benchmarks single-appends [--seconds N]`: measures the CPU time per append, without sockets, when
+ * thousands of partitions receive one message each. It compares the log store with a minimal prototype, which handles
+ * `PUT` requests in one loop and stores partition state in numeric arrays instead of objects.
  *
- * The prototype writes to a file without a sync, and can't read, trim or recover.
+ * The prototype writes to a file without syncing, and cannot read, trim or recover.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { crc32 } from "node:zlib";
 import { Workbench } from "../storage/mod.ts";
 import { batchOf } from "../../storage/mod.ts";
 import { print } from "../../world/real/mod.ts";
-import { processorUsOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -24,15 +24,15 @@ const { values } = parseArgs({
 });
 const FOR_MS = 1000 * Number(values.seconds);
 const WARM_UP_MS = 2000;
-/** Requests that wait for an answer at the same time. */
+/** Number of requests in flight. */
 const IN_FLIGHT = 4096;
 const PAYLOAD_BYTES = 100;
-/** A partition's records are copied from the journal to a place of their own when it has so many bytes of them. */
+/** A partition's records are copied from the journal to a contiguous range once they reach this size, in bytes. */
 const MOVED_BYTES = 13_000;
 const RECORD_HEADER_BYTES = 32;
 const JOURNAL_BYTES = 64 * 1024 * 1024;
 
-/** Finds partitions by their names' bytes, without a string. */
+/** Looks up partitions by the bytes of their names, without creating strings. */
 class NameTable {
   readonly #names: readonly Uint8Array[];
   readonly #slots = new Int32Array(1 << 16).fill(-1);
@@ -44,12 +44,12 @@ class NameTable {
     }
   }
 
-  /** Returns the partition's number; −1: there is none. */
+  /** Returns the partition's number, or −1 if the name is unknown. */
   find(bytes: Uint8Array, start: number, end: number): number {
     return this.#slots[this.#slotOf(bytes, start, end)]!;
   }
 
-  /** The name's slot, or the free one where it would be. */
+  /** Returns the name's slot, or the free slot in which it would be inserted. */
   #slotOf(bytes: Uint8Array, start: number, end: number): number {
     let hash = 0x811c9dc5; // FNV-1a
     for (let at = start; at < end; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193);
@@ -67,7 +67,7 @@ class NameTable {
   }
 }
 
-/** Appends to many partitions. Each array has a number for each partition. */
+/** Appends to many partitions. Each array has one element per partition. */
 class FlatAppends {
   appended = 0;
   readonly #names: NameTable;
@@ -78,10 +78,10 @@ class FlatAppends {
   readonly #moved = new Uint8Array(2 * MOVED_BYTES);
   readonly #offsets: Float64Array;
   readonly #committed: Float64Array;
-  /** Where the partition's last record is in the journal, and how many bytes of payload are only there. */
+  /** Journal position of the partition's last record, and the number of payload bytes that are only in the journal. */
   readonly #last: Int32Array;
   readonly #unmovedBytes: Int32Array;
-  /** The partitions that this turn has appended to. */
+  /** The partitions that were appended to in this event loop turn. */
   readonly #touched = new Int32Array(IN_FLIGHT);
 
   constructor(names: readonly Uint8Array[], file: Deno.FsFile) {
@@ -103,7 +103,7 @@ class FlatAppends {
       let nameEnd = nameStart;
       while (requests[nameEnd] !== 0x20) nameEnd++;
       const partition = this.#names.find(requests, nameStart, nameEnd);
-      if (partition < 0) throw new Error("a request names an unknown partition");
+      if (partition < 0) throw new Error("unknown partition in a request");
       this.#append(partition, requests, nameEnd + 1, end);
       this.#touched[count++] = partition;
       at = end;
@@ -132,7 +132,7 @@ class FlatAppends {
     if (this.#unmovedBytes[partition]! >= MOVED_BYTES) this.#move(partition);
   }
 
-  /** Copies a partition's records from the journal to adjacent bytes, the last one first. */
+  /** Copies a partition's records from the journal to a contiguous range, in reverse order. */
   #move(partition: number): void {
     let end = 0;
     for (let at = this.#last[partition]!; at >= 0; at = this.#view.getInt32(at + 16, true)) {
@@ -151,7 +151,7 @@ class FlatAppends {
     this.#file.writeSync(bytes);
   }
 
-  /** Begins again at the start of the journal and of the file. The present records are lost. */
+  /** Rewinds to the start of the journal and of the file, which discards the existing records. */
   #restart(): void {
     this.#end = 0;
     this.#last.fill(-1);
@@ -160,7 +160,7 @@ class FlatAppends {
   }
 }
 
-/** `PUT` requests to the partitions in turn, as many as are in flight at the same time. */
+/** Builds one window of in-flight `PUT` requests, round-robin over the partitions. */
 function requestsTo(names: readonly Uint8Array[], first: number): Uint8Array {
   const encoder = new TextEncoder();
   const parts: Uint8Array[] = [];
@@ -173,14 +173,14 @@ function requestsTo(names: readonly Uint8Array[], first: number): Uint8Array {
   return new Uint8Array(parts.flatMap((part) => [...part]));
 }
 
-/** Shows the processor time per message of what `appended` counts. */
+/** Prints the CPU time per message, as counted by `appended`. */
 async function measure(what: string, appended: () => number): Promise<void> {
   await sleep(WARM_UP_MS);
-  const before = { count: appended(), processorUs: processorUsOf(Deno.pid) };
+  const before = { count: appended(), processorUs: cpuTimeUsOf(Deno.pid) };
   await sleep(FOR_MS);
-  const processorUs = processorUsOf(Deno.pid) - before.processorUs;
+  const processorUs = cpuTimeUsOf(Deno.pid) - before.processorUs;
   print(
-    `${what.padEnd(40)} ${(processorUs / (appended() - before.count)).toFixed(2)} µs a message`,
+    `${what.padEnd(40)} ${(processorUs / (appended() - before.count)).toFixed(2)} µs per message`,
   );
 }
 
@@ -204,7 +204,7 @@ async function measureFlat(partitions: number): Promise<void> {
   await Deno.remove(path);
 }
 
-/** Appends to the logs in turn. Each answer leads to another append. */
+/** Appends to the logs round-robin. Each completed append starts another one. */
 async function measureStore(partitions: number): Promise<void> {
   const options = { directory: values.dir, seconds: 0, disableUring: false, gigabytes: 0 };
   const bench = await Workbench.open(options, "each");
@@ -225,7 +225,7 @@ async function measureStore(partitions: number): Promise<void> {
   };
   due = Math.min(IN_FLIGHT, partitions);
   appendDue();
-  await measure(`the store with syncs, ${partitions} logs`, () => appended);
+  await measure(`log store with fsync, ${partitions} logs`, () => appended);
   isOver = true;
   await bench.remove();
 }

@@ -1,7 +1,7 @@
 /**
- * Measures a node that stores terabytes of sealed segments, and compares it with an empty one: its start, its memory, and
- * the bytes of its checkpoints. Then it restarts such a node on a full disk, and frees it by deleting a topic. Exits with 1
- * if a goal is missed. The full disk is a tmpfs in a mount namespace, so it needs `unshare`.
+ * Compares a node that stores terabytes of sealed segments with an empty node: startup time, memory, and checkpoint
+ * size. It then restarts such a node on a full disk, and frees space by deleting a topic. Exits with 1 if a goal is
+ * missed. The full disk is a tmpfs in a mount namespace, which requires `unshare`.
  *
  * `deno task benchmarks terabytes [terabytes] [--only-start | --only-full-disk]`
  *
@@ -33,20 +33,20 @@ import { crc32cByTables, openLogStore } from "../../storage/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
 import { type SealedLog, writeSealedLogs } from "../../tests/helpers/aged/mod.ts";
-import { peakBytesOf, processorUsOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf, peakBytesOf } from "../../tests/process_usage.ts";
 
 const MIB = 1024 * 1024;
 const TIMEOUT_MS = 300_000;
 const GOALS = { peakMib: 300, extraStartSeconds: 2, checkpointShare: 0.03 };
 const OLD = { partitions: 50, segmentBytes: 1e9, segmentEntries: 1e6 };
-/** Number of partitions that get one batch in turn, as from many producers. */
+/** Number of partitions that receive batches round-robin, as they would from many producers. */
 const LOAD = { partitions: 200, perRequest: 50, requests: 400, valueBytes: 8000 };
-/** The room that the full disk has at first. */
+/** Initial free space on the disk that will be filled. */
 const HEADROOM_BYTES = 100 * MIB;
-/** Names the tmpfs, in the process that has it. */
+/** The environment variable with the tmpfs path, which is set in the child process. */
 const MOUNT_VARIABLE = "TERABYTES_MOUNT";
 
-/** Writes the directory of a cluster of one node, whose topic `old` has the given size in terabytes. */
+/** Writes the data directory of a single-node cluster whose topic `old` has the given size in terabytes. */
 async function writeDirectory(directory: string, terabytes: number): Promise<void> {
   const disk = await openDisk({ directory }), clock = new RealClock(), random = new RealRandom();
   const identity = newIdentity(1, random), state = new MetadataState();
@@ -96,7 +96,7 @@ function addOldTopic(
   return logs;
 }
 
-/** A node, and what the measurements ask of it. */
+/** A node, with the operations that the measurements need. */
 class MeasuredNode {
   readonly process: LocalNode;
   #onReady = () => {};
@@ -116,7 +116,9 @@ class MeasuredNode {
     });
   }
 
-  /** Returns the seconds until it is ready: of processor time, which other programs hardly change, and on the clock. */
+  /**
+   * Returns the startup time in seconds, both as CPU time (largely independent of other load) and as wall-clock time.
+   */
   async start(): Promise<{ processor: number; clock: number }> {
     const startMs = performance.now();
     this.process.start();
@@ -124,9 +126,9 @@ class MeasuredNode {
       this.#onReady = () => resolve(true);
       this.process.exit.then(() => resolve(false));
     });
-    if (!isReady) throw new Error("the node has ended during its start");
+    if (!isReady) throw new Error("the node exited during startup");
     const clock = Math.round(performance.now() - startMs) / 1000;
-    return { processor: processorUsOf(this.process.pid!) / 1e6, clock };
+    return { processor: cpuTimeUsOf(this.process.pid!) / 1e6, clock };
   }
 
   async request(method: string, path: string, body?: unknown): Promise<boolean> {
@@ -141,7 +143,7 @@ class MeasuredNode {
 
   async create(name: string, options: object = {}): Promise<void> {
     if (!await this.request("POST", "topics", { name, ...options })) {
-      throw new Error(`can't create ${name}`);
+      throw new Error(`failed to create ${name}`);
     }
   }
 
@@ -149,7 +151,7 @@ class MeasuredNode {
     return this.request("POST", `topics/${topic}/messages`, [{ value: "x".repeat(bytes) }]);
   }
 
-  /** The number and the size of the newest checkpoint, and the size of all cold lists. */
+  /** Returns the number and size of the newest checkpoint, and the total size of the cold lists. */
   index(): { sequence: number; checkpointBytes: number; coldBytes: number } {
     const found = { sequence: 0, checkpointBytes: 0, coldBytes: 0 };
     for (const name of CHECKPOINT_NAMES) {
@@ -166,7 +168,7 @@ class MeasuredNode {
   }
 }
 
-/** Sends the load, and returns its bytes. */
+/** Sends the load, and returns its size in bytes. */
 async function produce(node: MeasuredNode): Promise<number> {
   const writer = new BatchWriter(), value = new Uint8Array(LOAD.valueBytes);
   writer.add({ offset: 0, timestampMs: Date.now(), key: null, value, headers: [] });
@@ -184,9 +186,9 @@ async function produce(node: MeasuredNode): Promise<number> {
       timeoutMs: TIMEOUT_MS,
       topicData,
     });
-    const refused = responses[0]!.partitionResponses.find(({ errorCode }) => errorCode !== 0);
-    if (refused !== undefined) {
-      throw new Error(`a batch was refused with error ${refused.errorCode}`);
+    const rejected = responses[0]!.partitionResponses.find(({ errorCode }) => errorCode !== 0);
+    if (rejected !== undefined) {
+      throw new Error(`a batch was rejected with error code ${rejected.errorCode}`);
     }
   }
   connection.close();
@@ -225,7 +227,7 @@ async function measure(terabytes: number) {
   }
 }
 
-/** Fills the disk, restarts the node, and returns whether a deletion makes it take messages again. */
+/** Fills the disk and restarts the node. Returns whether the node accepts messages again after a topic deletion. */
 async function isFreedAfterRestart(mount: string, terabytes: number): Promise<boolean> {
   const node = new MeasuredNode(`${mount}/data`);
   try {
@@ -257,7 +259,7 @@ async function isFreedAfterRestart(mount: string, terabytes: number): Promise<bo
   }
 }
 
-/** Runs this script again, with a tmpfs of its own. */
+/** Runs this script in a child process with a private tmpfs. */
 async function isFreedInNamespace(terabytes: number): Promise<boolean> {
   const mount = await Deno.makeTempDir({ prefix: "walrus_terabytes_" });
   const { args, program } = launchOptions(undefined, import.meta.filename!);
@@ -288,7 +290,7 @@ async function main(): Promise<number> {
     const empty = await measure(0), aged = await measure(terabytes);
     const secondsMax = 2 * empty.startSeconds.processor + GOALS.extraStartSeconds;
     goals[`memory ≤ ${GOALS.peakMib} MiB`] = aged.peakMib <= GOALS.peakMib;
-    goals[`start ≤ ${secondsMax.toFixed(2)} s of processor time`] =
+    goals[`start ≤ ${secondsMax.toFixed(2)} s of CPU time`] =
       aged.startSeconds.processor <= secondsMax;
     goals[`checkpoint bytes per byte ≤ ${GOALS.checkpointShare}`] = aged.checkpoints > 0 &&
       aged.checkpointShare <= GOALS.checkpointShare;

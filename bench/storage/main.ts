@@ -1,6 +1,6 @@
 /**
  * `deno task benchmarks storage [ROW…] [--seconds N] [--gigabytes N] [--dir D] [--file] [--json]`.
- * `--gigabytes` is the size of the sustained load, and of the larger store that is reopened.
+ * `--gigabytes` sets the size of the sustained load, and of the larger store in the reopen benchmark.
  *
  * @module
  */
@@ -23,7 +23,7 @@ const { values, positionals } = parseArgs({
 
 const unknown = positionals.find((name) => !(name in ROWS));
 if (unknown !== undefined) {
-  print(`There is no row ${unknown}. Rows: ${Object.keys(ROWS).join(", ")}.`);
+  print(`Unknown row ${unknown}. Rows: ${Object.keys(ROWS).join(", ")}.`);
   Deno.exit(2);
 }
 
@@ -53,7 +53,7 @@ function describe(measured: Measured): string {
     parts.push(`p50 ${p50} p99 ${p99} p99.9 ${p999} ms`);
   }
   if (measured.worstP999Ms > 0) {
-    parts.push(`worst p99.9 of a GB ${measured.worstP999Ms.toFixed(1)} ms`);
+    parts.push(`worst p99.9 per GB ${measured.worstP999Ms.toFixed(1)} ms`);
   }
   if (diskPerByte > 0) parts.push(`disk ×${diskPerByte.toFixed(2)}`);
   if (note !== "") parts.push(note);

@@ -1,6 +1,6 @@
 /**
- * Measures the storage engine on this machine: `deno task benchmarks storage`.
- * `deno task benchmarks compare-storage` compares it with other engines. Uses only its public interface.
+ * Benchmarks of the storage engine, which use only its public interface. `deno task benchmarks storage` runs them, and
+ * `deno task benchmarks compare-storage` compares the results with other engines.
  *
  * @module
  */

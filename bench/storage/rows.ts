@@ -1,5 +1,5 @@
 /**
- * The measurements, one function per group of rows.
+ * The storage benchmarks, with one function per group of result rows.
  *
  * @module
  */
@@ -14,7 +14,7 @@ type Row = (options: WorkbenchOptions) => Promise<Measured[]>;
 const GIGABYTE = 1e9;
 const MANY_TOPICS = 10_000;
 
-/** All rows by name, in the order in which they run. */
+/** All rows by name, in execution order. */
 export const ROWS: Readonly<Record<string, Row>> = {
   "append-none": (options) => appendRows(options, "none", [[1, 1], [256, 1], [4000, 1]]),
   "append-each": (options) =>
@@ -31,13 +31,13 @@ export const ROWS: Readonly<Record<string, Row>> = {
 async function appendRows(
   options: WorkbenchOptions,
   durability: "each" | "none",
-  shapes: [waiting: number, topics: number][],
+  shapes: [inFlight: number, topics: number][],
 ): Promise<Measured[]> {
   const measured: Measured[] = [];
-  for (const [waiting, topics] of shapes) {
+  for (const [inFlight, topics] of shapes) {
     const bench = await Workbench.open(options, durability);
-    const row = `append, sync ${durability}, ${waiting} waiting, ${topics} topics`;
-    const work = { logs: bench.logs(topics), waiting, batches: bench.batches(1) };
+    const row = `append, sync ${durability}, ${inFlight} in flight, ${topics} topics`;
+    const work = { logs: bench.logs(topics), inFlight, batches: bench.batches(1) };
     measured.push(await bench.append(row, work));
     await bench.remove();
   }
@@ -48,8 +48,8 @@ async function manyTopics(options: WorkbenchOptions): Promise<Measured[]> {
   const bench = await Workbench.open(options, "each");
   const logs = bench.logs(MANY_TOPICS);
   await logs[0]!.sync();
-  const work = { logs, waiting: 4000, batches: bench.batches(1) };
-  const measured = await bench.append("append, sync each, 4000 waiting, 10000 topics", work);
+  const work = { logs, inFlight: 4000, batches: bench.batches(1) };
+  const measured = await bench.append("append, sync each, 4000 in flight, 10000 topics", work);
   await bench.remove();
   return [measured];
 }
@@ -82,7 +82,7 @@ async function tinyTopics(options: WorkbenchOptions): Promise<Measured[]> {
 
 async function batch(options: WorkbenchOptions): Promise<Measured[]> {
   const bench = await Workbench.open(options, "each");
-  const work = { logs: bench.logs(10), waiting: 10, batches: bench.batches(2000) };
+  const work = { logs: bench.logs(10), inFlight: 10, batches: bench.batches(2000) };
   const measured = await bench.append("batch append of 2000, sync each, 10 writers", work);
   await bench.remove();
   return [measured];
@@ -93,11 +93,13 @@ async function sustained(options: WorkbenchOptions): Promise<Measured[]> {
   for (const sizeBytes of [undefined, 8192]) {
     const bench = await Workbench.open(options, "each");
     const { gigabytes } = options;
-    const row = `sustained ${gigabytes} GB, sync each, 4000 waiting, ${sizeBytes ?? "500–1024"} B`;
+    const row = `sustained ${gigabytes} GB, sync each, 4000 in flight, ${
+      sizeBytes ?? "500–1024"
+    } B`;
     measured.push(
       await bench.append(row, {
         logs: bench.logs(1),
-        waiting: 4000,
+        inFlight: 4000,
         batches: bench.batches(1, sizeBytes),
         bytesMax: gigabytes * GIGABYTE,
       }),
@@ -125,7 +127,7 @@ async function read(options: WorkbenchOptions): Promise<Measured[]> {
   await bench.closeStore();
   await bench.openStore();
   const measured: Measured[] = [];
-  for (const state of ["first after a reopening", "warm"]) {
+  for (const state of ["first after reopening", "warm"]) {
     const log = bench.logs(1)[0]!;
     const startMs = performance.now();
     let payloadBytes = 0;
@@ -170,7 +172,7 @@ async function readNext(options: WorkbenchOptions): Promise<Measured[]> {
   await walrus.close();
   await Deno.remove(dataDir, { recursive: true });
   return [{
-    ...none("readNext with checkpoint, strictlyAtOnce, 256 topics at once"),
+    ...none("readNext with checkpoint, strictlyAtOnce, 256 topics concurrently"),
     entries,
     payloadBytes: entries * payload.length,
     seconds,
@@ -183,13 +185,13 @@ async function reopen(options: WorkbenchOptions): Promise<Measured[]> {
   const bench = await Workbench.open(options, "each");
   const [log] = bench.logs(1);
   let filled = 0;
-  /** Times of the smaller store, by how it was stopped. */
+  /** Reopen times of the smaller store, by shutdown type. */
   const smallMs = new Map<string, number>();
   for (const gigabytes of [1, Math.max(2, options.gigabytes)]) {
     await fill(bench, bench.logs(1)[0] ?? log!, (gigabytes - filled) * GIGABYTE);
     filled = gigabytes;
     for (const how of ["cleanly closed", "killed"]) {
-      // A kill leaves the files as they are. Restoring the old checkpoints has the same effect.
+      // A kill writes no final checkpoint. Restoring the old checkpoints simulates that.
       const files = how === "killed" ? await saveCheckpoints(bench.directory) : null;
       if (files !== null) await appendSome(bench);
       await bench.closeStore();

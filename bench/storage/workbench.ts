@@ -1,5 +1,5 @@
 /**
- * A store in its own folder, with clients that keep many appends waiting.
+ * A log store in a temporary directory, with a load that keeps many appends in flight.
  *
  * @module
  */
@@ -11,12 +11,12 @@ import { type RecordBatch, RecordBatchBuilder } from "../../storage/common/mod.t
 
 /** Options of a measurement. */
 export interface WorkbenchOptions {
-  /** Temporary folders are created in here. */
+  /** Parent of the temporary directories. */
   directory: string;
-  /** Time after which a row stops. */
+  /** Maximum duration of a row. */
   seconds: number;
   disableUring: boolean;
-  /** Size of the sustained rows and of the large reopening. */
+  /** Data size for the sustained rows and the large reopen row. */
   gigabytes: number;
 }
 
@@ -26,25 +26,25 @@ export interface Measured {
   entries: number;
   payloadBytes: number;
   seconds: number;
-  /** Latencies of one operation in milliseconds; 0: not measured. */
+  /** Per-operation latencies in milliseconds, or 0 if not measured. */
   p50Ms: number;
   p99Ms: number;
   p999Ms: number;
-  /** The highest p99.9 of all stretches of a gigabyte; 0: not measured. */
+  /** The highest p99.9 of any one-gigabyte window, or 0 if not measured. */
   worstP999Ms: number;
-  /** Bytes of files per byte of payload. */
+  /** File bytes per payload byte. */
   diskPerByte: number;
   note: string;
 }
 
-/** Number of batches that are made beforehand, so that making them is not measured. */
+/** Number of pregenerated batches, which keeps their creation out of the measurement. */
 const BATCHES = 64;
-/** One in so many operations is timed. */
+/** Sampling interval for latencies, in operations. */
 const SAMPLE_EVERY = 16;
-/** Long rows report the worst stretch of so many payload bytes. */
-const STRETCH_BYTES = 1e9;
+/** Window size in payload bytes. Long rows report their worst window. */
+const WINDOW_BYTES = 1e9;
 
-/** One store to measure. */
+/** Owns one log store, and runs loads against it. */
 export class Workbench {
   readonly options: WorkbenchOptions;
   readonly directory: string;
@@ -66,7 +66,7 @@ export class Workbench {
     return bench;
   }
 
-  /** Returns how long it took, in milliseconds. */
+  /** Returns the elapsed time, in milliseconds. */
   async openStore(): Promise<number> {
     const startMs = performance.now();
     const { disableUring } = this.options;
@@ -95,7 +95,7 @@ export class Workbench {
     });
   }
 
-  /** Batches of `perBatch` entries with 500 to 1024 random bytes each, or `sizeBytes`. */
+  /** Generates batches of `perBatch` random entries, each of `sizeBytes` or, by default, 500 to 1024 bytes. */
   batches(perBatch: number, sizeBytes?: number): RecordBatch[] {
     return Array.from({ length: BATCHES }, (_, index) => {
       const builder = new RecordBatchBuilder();
@@ -111,28 +111,28 @@ export class Workbench {
     });
   }
 
-  /** Keeps `waiting` appends in flight, over all logs in turn, until the time is over or `bytesMax` is reached. */
+  /** Keeps `inFlight` appends outstanding, round-robin over all logs, until the time limit or `bytesMax` is reached. */
   async append(
     row: string,
     work: {
       logs: Log[];
-      waiting: number;
+      inFlight: number;
       batches: RecordBatch[];
       bytesMax?: number;
       note?: string;
     },
   ): Promise<Measured> {
-    const { logs, waiting, batches, bytesMax = Infinity } = work;
+    const { logs, inFlight, batches, bytesMax = Infinity } = work;
     const samples: number[] = [];
-    /** Index in `samples` at which each stretch ends. */
-    const stretchEnds: number[] = [];
+    /** The index in `samples` at which each window ends. */
+    const windowEnds: number[] = [];
     let entries = 0, payloadBytes = 0, isOver = false;
     const timer = bytesMax === Infinity
       ? setTimeout(() => isOver = true, this.options.seconds * 1000)
       : undefined;
     const startMs = performance.now();
-    await Promise.all(Array.from({ length: waiting }, async (_, client) => {
-      for (let turn = client; !isOver; turn += waiting) {
+    await Promise.all(Array.from({ length: inFlight }, async (_, client) => {
+      for (let turn = client; !isOver; turn += inFlight) {
         const batch = batches[turn % BATCHES]!;
         const isTimed = entries % SAMPLE_EVERY === 0;
         const fromMs = isTimed ? performance.now() : 0;
@@ -140,8 +140,8 @@ export class Workbench {
         if (isTimed) samples.push(performance.now() - fromMs);
         entries += batch.count;
         payloadBytes += batch.bytes.length - 4 * batch.count;
-        if (payloadBytes >= (stretchEnds.length + 1) * STRETCH_BYTES) {
-          stretchEnds.push(samples.length);
+        if (payloadBytes >= (windowEnds.length + 1) * WINDOW_BYTES) {
+          windowEnds.push(samples.length);
         }
         if (payloadBytes >= bytesMax) isOver = true;
       }
@@ -151,14 +151,14 @@ export class Workbench {
     const { fileBytes } = this.store.stats;
     const diskPerByte = fileBytes / payloadBytes;
     const { note = "" } = work;
-    const worstP999Ms = worstStretch(samples, stretchEnds);
+    const worstP999Ms = worstWindow(samples, windowEnds);
     const latencies = { ...quantiles(samples), worstP999Ms };
     return { row, entries, payloadBytes, seconds, diskPerByte, note, ...latencies };
   }
 }
 
-/** The highest p99.9 of the stretches. The last one includes the remaining samples. 0 if there is only one. */
-function worstStretch(samples: number[], ends: readonly number[]): number {
+/** Returns the highest p99.9 of all windows, or 0 if there is only one. The last window includes the remainder. */
+function worstWindow(samples: number[], ends: readonly number[]): number {
   if (ends.length < 2) return 0;
   let worst = 0;
   for (let index = 0, from = 0; index < ends.length; index++) {
@@ -169,7 +169,7 @@ function worstStretch(samples: number[], ends: readonly number[]): number {
   return worst;
 }
 
-/** Quantiles of latencies in milliseconds. */
+/** Returns latency quantiles, in milliseconds. */
 export function quantiles(
   samples: number[],
 ): { p50Ms: number; p99Ms: number; p999Ms: number } {

@@ -10,7 +10,7 @@ import { OpenLoad } from "./open_load.ts";
 const world = { clock: new RealClock(), network: new RealNetwork() };
 const connect = (address: string) =>
   world.network.connect(parseAddress(address)!, { timeoutMs: 60_000 });
-/** One message at a time. */
+/** Options for one message per request. */
 const LOAD = {
   clock: world.clock,
   request: textRequest("t", new Uint8Array(1)),
@@ -18,7 +18,7 @@ const LOAD = {
   sink: { record: () => {} },
 } as const;
 
-Deno.test("ConnectionLoad appends messages, and counts each answer once", async () => {
+Deno.test("ConnectionLoad appends messages, and counts each response once", async () => {
   await using standIn = await startFakeNode();
   standIn.node.topics.set("t", { messages: [], cursor: 0 });
   const connection = await connect(standIn.address);
@@ -39,12 +39,12 @@ Deno.test("ConnectionLoad appends messages, and counts each answer once", async 
   await load.run();
   connection.close();
   const { messages } = standIn.node.topics.get("t")!;
-  strictEqual(messages.length, load.answered);
-  strictEqual(recorded, load.answered);
+  strictEqual(messages.length, load.responseCount);
+  strictEqual(recorded, load.responseCount);
   ok(messages.every((message) => message.length === 726 && message[725] === 0x61));
 });
 
-Deno.test("ConnectionLoad needs little memory for many long messages in flight", async () => {
+Deno.test("ConnectionLoad uses little memory for many large messages in flight", async () => {
   const writes: number[] = [];
   const connection = {
     remote: "node",
@@ -62,7 +62,7 @@ Deno.test("ConnectionLoad needs little memory for many long messages in flight",
   strictEqual(writes.reduce((sum, bytes) => sum + bytes), 101 * (100_000 + "....PUT t ".length));
 });
 
-Deno.test("ConnectionLoad takes messages, and ends when all are read", async () => {
+Deno.test("ConnectionLoad consumes messages, and stops at the end of the topic", async () => {
   await using standIn = await startFakeNode();
   const messages = Array.from({ length: 1000 }, () => new Uint8Array(50));
   standIn.node.topics.set("t", { messages, cursor: 0 });
@@ -75,7 +75,7 @@ Deno.test("ConnectionLoad takes messages, and ends when all are read", async () 
   });
   await load.run();
   connection.close();
-  strictEqual(load.answered, 1000);
+  strictEqual(load.responseCount, 1000);
   ok(load.empty >= 1 && load.empty <= 9);
 });
 
@@ -98,7 +98,7 @@ Deno.test("ConnectionLoad names the node that closed the connection", async () =
   await rejects(load.run(), /The node at 127\.0\.0\.1:9091 closed the connection/);
 });
 
-/** Measures again for longer if fewer messages were counted: the machine may have been busy with something else. */
+/** Repeats the measurement for longer if it counted too few messages, because the host may have been busy. */
 async function benchUntil(messages: number, plan: BenchPlan): Promise<BenchResult> {
   for (let { seconds } = plan;; seconds *= 2) {
     const result = await runBench({ ...plan, seconds }, world);
@@ -159,7 +159,7 @@ Deno.test("runBench() with a rate sends requests when they are due, spread over 
   strictEqual(seen[0], 0.5);
 });
 
-Deno.test("OpenLoad counts latency from the due time, also for requests that a stall delayed", async () => {
+Deno.test("OpenLoad measures latency from the scheduled time, even for requests that a stall delayed", async () => {
   let nowMs = 0;
   const clock: Clock = {
     nowMs: () => nowMs,
@@ -179,7 +179,7 @@ Deno.test("OpenLoad counts latency from the due time, also for requests that a s
       wake.resolve();
       return Promise.resolve();
     },
-    // The server stalls until 100 ms, then answers everything at once.
+    // The server stalls until 100 ms, then responds to all requests.
     read: async (into) => {
       while (!isClosed && (requests === 0 || nowMs < 100)) {
         await wake.promise;
@@ -222,7 +222,7 @@ Deno.test("OpenLoad counts latency from the due time, also for requests that a s
   deepStrictEqual(latencies, [100, 90, 80, 70, 60, 50]);
 });
 
-Deno.test("runBench() counts the messages in batches, and fetches them again and again", async () => {
+Deno.test("runBench() counts the messages in batches, and fetches them repeatedly", async () => {
   await using standIn = await startTestNode();
   const plan = {
     addresses: [parseAddress(standIn.address)!],

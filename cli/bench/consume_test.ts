@@ -7,7 +7,7 @@ import { type BenchPlan, runBench } from "./bench.ts";
 const MESSAGES = 50;
 const TRIMMED = 30;
 
-/** Measures how fast messages are read from a topic whose first messages were trimmed. */
+/** Benchmarks consumption from a topic whose first messages were trimmed. */
 async function consume(plan: Pick<BenchPlan, "kind" | "ratePerSecond" | "seconds">) {
   await using node = await startTestNode();
   await using _client = await clientWithTopic(
@@ -30,14 +30,14 @@ async function consume(plan: Pick<BenchPlan, "kind" | "ratePerSecond" | "seconds
   }, { clock: new RealClock(), network: new RealNetwork() });
 }
 
-Deno.test("runBench() with a rate ends when all messages are taken", async () => {
+Deno.test("runBench() with a rate stops when all messages are consumed", async () => {
   const { messages } = await consume({ kind: "get", ratePerSecond: 1000, seconds: 5 });
   strictEqual(messages, MESSAGES - TRIMMED);
 });
 
-Deno.test("runBench() fetches the rest of a trimmed topic again and again", async () => {
+Deno.test("runBench() repeatedly fetches the remaining messages of a trimmed topic", async () => {
   let messages = 0;
-  // A busy machine needs more time.
+  // A busy host needs more time.
   for (let seconds = 0.3; messages <= 2 * MESSAGES && seconds < 30; seconds *= 2) {
     ({ messages } = await consume({ kind: "fetch", ratePerSecond: null, seconds }));
   }

@@ -30,7 +30,7 @@ const GROUP_MAX = 64;
 /** Sends the due requests on each `pump()`, until `stop()` is called. `run()` reads the responses. */
 export class OpenLoad {
   /** Number of `OK` responses. The first `EMPTY` response stops the load. */
-  answered = 0;
+  responseCount = 0;
   readonly #options: OpenLoadOptions;
   /** Concatenated requests for one write: up to `GROUP_MAX` copies. */
   readonly #requests: Uint8Array;
@@ -86,9 +86,9 @@ export class OpenLoad {
     this.#isWriting = true;
     try {
       while (!this.#isStopped) {
-        const room = inFlightMax - (this.#sent - this.#settled);
+        const capacity = inFlightMax - (this.#sent - this.#settled);
         const most = this.#requests.length / request.length;
-        const count = Math.min(this.#due(clock.nowMs()) - this.#sent, room, most);
+        const count = Math.min(this.#due(clock.nowMs()) - this.#sent, capacity, most);
         if (count <= 0) break;
         this.#sent += count;
         await connection.write(this.#requests.subarray(0, count * request.length));
@@ -106,7 +106,7 @@ export class OpenLoad {
     let count = 0;
     while (reader.next() === "frame") {
       const { bytes, start, end } = reader;
-      if (this.#options.request.outcomeOf(bytes, start, end) === "ok") this.answered++;
+      if (this.#options.request.outcomeOf(bytes, start, end) === "ok") this.responseCount++;
       else this.#isStopped = true;
       count++;
     }
@@ -114,9 +114,9 @@ export class OpenLoad {
   }
 
   /** Records latencies. Responses arrive in request order, so the sequence number gives the scheduled time. */
-  #settle(answers: number, nowMs: number): void {
+  #settle(responses: number, nowMs: number): void {
     const { startMs, intervalMs, sink } = this.#options;
-    for (let i = 0; i < answers; i++) {
+    for (let i = 0; i < responses; i++) {
       sink.record(nowMs - (startMs + this.#settled++ * intervalMs), 1);
     }
   }

@@ -6,10 +6,10 @@ import { inFolder } from "../../tests/helpers/world/mod.ts";
 
 const PEM = "-----BEGIN CERTIFICATE-----\nbm90IG9uZQ==\n-----END CERTIFICATE-----\n";
 
-/** Stands for the terminal. */
+/** A stub for the password prompt. */
 const ask = (user: string) => `typed by ${user}`;
 
-Deno.test("accessOf() reads the files of the flags, and ignores empty flags", async () => {
+Deno.test("accessOf() reads the files that the flags specify, and ignores empty flags", async () => {
   deepStrictEqual(accessOf({}, ask), {});
   deepStrictEqual(accessOf({ tlsCa: "", user: "", passwordFile: "" }, ask), {});
   deepStrictEqual(accessOf({ user: "alice" }, ask), { user: "alice", password: "typed by alice" });
@@ -21,7 +21,7 @@ Deno.test("accessOf() reads the files of the flags, and ignores empty flags", as
   });
 });
 
-Deno.test("readPasswords() and readPem() explain what is wrong with a file", async () => {
+Deno.test("readPasswords() and readPem() explain why a file is invalid", async () => {
   await inFolder((folder) => {
     const file = `${folder}/file`;
     throws(() => readPasswords(file), /Can't read --password-file .*file: No such file/);
@@ -29,16 +29,16 @@ Deno.test("readPasswords() and readPem() explain what is wrong with a file", asy
     throws(() => readPasswords(file), /file is empty/);
     throws(() => readPem("--tls-cert", file), /--tls-cert .* is not a PEM file/);
     Deno.writeTextFileSync(file, `right\n${"ö".repeat(129)}`);
-    throws(() => readPasswords(file), /line 2 has more than 256 bytes/);
+    throws(() => readPasswords(file), /line 2 exceeds 256 bytes/);
     Deno.writeFileSync(file, Uint8Array.of(0x80, 0x81, 0x61));
-    throws(() => readPasswords(file), /file is not text in UTF-8/);
+    throws(() => readPasswords(file), /file is not valid UTF-8/);
   });
 });
 
-Deno.test("describeError() names the flag for the password", () => {
+Deno.test("describeError() suggests the password flag", () => {
   const error = new ServerError("password required: send AUTH <password> first");
   match(
     describeError(error, { withStack: false }),
-    /^log in first, with --user <name> and --password-file <path>/,
+    /^authentication required: specify --user <name> and --password-file <path>/,
   );
 });

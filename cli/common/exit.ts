@@ -61,7 +61,7 @@ const HINTS: readonly (readonly [words: string, hint: string])[] = [
   ["does not use TLS", " To connect without TLS, omit --tls-ca and unset WALRUS_TLS_CA."],
   ["during the TLS handshake", " If not, omit --tls-ca and unset WALRUS_TLS_CA."],
   [
-    "no process is listening",
+    "connection refused",
     " Start a node (for example with serve --dev), or specify another node with --addr.",
   ],
 ];

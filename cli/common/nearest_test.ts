@@ -1,7 +1,7 @@
 import { strictEqual } from "node:assert/strict";
 import { nearest } from "./nearest.ts";
 
-Deno.test("nearest() finds a word by its beginning or with a small typing error", () => {
+Deno.test("nearest() matches a prefix or a small typo", () => {
   const words = ["register", "put", "get", "state", "metrics"];
   strictEqual(nearest("reg", words), "register");
   strictEqual(nearest("sttae", words), "state");

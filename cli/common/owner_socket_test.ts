@@ -19,14 +19,14 @@ async function run(...args: string[]): Promise<string> {
   return `${await runProgram(["cli", "--timeout", "60000", ...args], { output })} ${said}`;
 }
 
-Deno.test("walrus cli --data-dir reaches the directory's node, and connects to no address", async () => {
+Deno.test("walrus cli --data-dir connects through the owner socket, and never over TCP", async () => {
   using stranger = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   let connections = 0;
   const listening = (async () => {
     for await (const connection of stranger) connections += (connection.close(), 1);
   })();
   await inFolder(async (folder) => {
-    // Longer than a socket's address. Only Linux has a way around that limit.
+    // This exceeds the length limit of a Unix socket path. Only Linux has a workaround.
     const dataDir = Deno.build.os === "linux" ? `${folder}/${"long-".repeat(30)}` : folder;
     await Deno.mkdir(dataDir, { recursive: true });
     await Deno.writeTextFile(`${dataDir}/owner.sock`, "left by a crash");
@@ -50,7 +50,7 @@ Deno.test("walrus cli --data-dir reaches the directory's node, and connects to n
     assert.equal(existsSync(`${dataDir}/owner.sock`), false);
     assert.match(
       await run(...flags, "topics"),
-      /^1 .*owner\.sock: No such file.* running on this machine\?\n$/,
+      /^1 .*owner\.sock: No such file.* running on this host\?\n$/,
     );
   });
   stranger.close();

@@ -3,7 +3,7 @@ import { inFolder } from "../../tests/helpers/world/temporary_folder.ts";
 import { FailureError } from "./exit.ts";
 import { readOwnerToken, writeOwnerToken } from "./owner_token.ts";
 
-Deno.test("writeOwnerToken() writes another token each time, which only the owner of the file can read", async () => {
+Deno.test("writeOwnerToken() writes a new token each time, readable only by the file's owner", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     assert.throws(() => readOwnerToken(dataDir), FailureError);
@@ -19,7 +19,7 @@ Deno.test("writeOwnerToken() writes another token each time, which only the owne
   }
 });
 
-Deno.test("readOwnerToken() follows no link, since root may run it in a directory of the node's user", () =>
+Deno.test("readOwnerToken() doesn't follow symlinks, because root may run it in the node user's directory", () =>
   inFolder(async (dataDir) => {
     await Deno.writeTextFile(`${dataDir}/private`, "0".repeat(64));
     await Deno.symlink("private", `${dataDir}/owner.token`);

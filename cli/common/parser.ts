@@ -45,8 +45,8 @@ export function prepare(command: Command, { output, complain }: ParserOutput): v
     // For `help` with an unknown command, the parser prints the full help without an explanation.
     .addHelpText("before", ({ error }) => {
       const [help, word] = command.args;
-      const isWrong = error && help === "help" && word !== undefined;
-      return isWrong ? `Unknown command ${JSON.stringify(word)}.\n` : "";
+      const isUnknown = error && help === "help" && word !== undefined;
+      return isUnknown ? `Unknown command ${JSON.stringify(word)}.\n` : "";
     });
 }
 

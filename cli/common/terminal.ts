@@ -40,9 +40,9 @@ export function processOutput(): Output {
   return {
     isTerminal,
     ...isTerminal ? { columns: screenSize().columns } : {},
-    out: (text) => writeWhole(Deno.stdout, encoder.encode(text)),
-    outBytes: (bytes) => writeWhole(Deno.stdout, bytes),
-    error: (text) => writeWhole(Deno.stderr, encoder.encode(text)),
+    out: (text) => writeAll(Deno.stdout, encoder.encode(text)),
+    outBytes: (bytes) => writeAll(Deno.stdout, bytes),
+    error: (text) => writeAll(Deno.stderr, encoder.encode(text)),
     paint: painterFor(wantsColour(isTerminal)),
     paintError: painterFor(wantsColour(Deno.stderr.isTerminal())),
   };
@@ -96,7 +96,7 @@ export function painterFor(isColoured: boolean): Paint {
  * @throws {Deno.errors.BrokenPipe} if the reader has closed the pipe.
  * @throws {OutputError} if the write fails for another reason.
  */
-export function writeWhole(
+export function writeAll(
   stream: { writeSync(bytes: Uint8Array): number },
   bytes: Uint8Array,
 ): void {

@@ -4,7 +4,7 @@ import { parseTime, timeText } from "./times.ts";
 const NOW_MS = new Date(2026, 11, 20, 12, 0, 0).getTime();
 const HOUR_MS = 3_600_000;
 
-Deno.test("parseTime() reads times as people write them", () => {
+Deno.test("parseTime() parses relative and absolute times", () => {
   const ago = {
     "90s": 90_000,
     "2h": 2 * HOUR_MS,
@@ -27,7 +27,7 @@ Deno.test("parseTime() reads times as people write them", () => {
   }
 });
 
-Deno.test("timeText() writes what parseTime() reads", () => {
+Deno.test("timeText() round-trips through parseTime()", () => {
   assert.equal(timeText(NOW_MS), "2026-12-20 12:00:00");
   assert.equal(parseTime(timeText(NOW_MS - 5000), NOW_MS), NOW_MS - 5000);
 });

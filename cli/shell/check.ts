@@ -46,16 +46,16 @@ export async function checkCluster(
   }
   const lines = backup ? [`backup in ${backup}`, ...tieredStorage] : [];
   for (const line of lines) output.out(`     ${printableText(line)}\n`);
-  const isGood = problems.every(isNote);
+  const isHealthy = problems.every(isNote);
   const counts = [
     counted(nodes.length, "node"),
     counted(topicCount, "topic"),
     counted(segmentCount, "segment"),
   ].join(", ");
-  if (isGood) {
+  if (isHealthy) {
     output.out(`${output.paint("green", "OK")}   ${counts}: all live and fully replicated\n`);
   }
-  return isGood ? EXIT.ok : EXIT.failure;
+  return isHealthy ? EXIT.ok : EXIT.failure;
 }
 
 /** Returns the first healthy result, or the last result at the deadline. */

@@ -10,7 +10,7 @@ const JOBS = [
   { node: 2, name: "scrub", state: "ok", lastSuccess: null, lastError: { time: "T2", text: "no" } },
 ];
 
-/** Runs `check`. Each answer has these problems, or fails. Returns the exit code and output. */
+/** Runs `check`. Each response has the given problems, or fails. Returns the exit code and output. */
 async function check(
   answers: (ClusterProblem[] | Error)[],
   withinMs = 0,
@@ -32,28 +32,28 @@ async function check(
   return [await checkCluster(client, { ...options, endMs, output, signal }), said];
 }
 
-const WELL = "OK   2 nodes, 1 topic, 3 segments: all live, all with their replicas\n";
+const HEALTHY = "OK   2 nodes, 1 topic, 3 segments: all live and fully replicated\n";
 const NOTE = { severity: "note", text: "t: may have lost messages", advice: "Look" } as const;
 const ERROR = { severity: "error", text: "node 2 is down.", advice: "Start it" } as const;
 
 Deno.test("checkCluster() prints problems, and fails unless they are only notes", async () => {
-  deepStrictEqual(await check([[]]), [0, WELL]);
-  deepStrictEqual(await check([[NOTE]]), [0, `NOTE t: may have lost messages. Look\n${WELL}`]);
+  deepStrictEqual(await check([[]]), [0, HEALTHY]);
+  deepStrictEqual(await check([[NOTE]]), [0, `NOTE t: may have lost messages. Look\n${HEALTHY}`]);
   const both = "BAD  node 2 is down. Start it\nNOTE t: may have lost messages. Look\n";
   deepStrictEqual(await check([[ERROR, NOTE]]), [1, both]);
 });
 
-Deno.test("checkCluster() tries again while there is time", async () => {
-  deepStrictEqual(await check([new Error("starting"), [ERROR], []], 60_000), [0, WELL]);
+Deno.test("checkCluster() retries until the deadline", async () => {
+  deepStrictEqual(await check([new Error("starting"), [ERROR], []], 60_000), [0, HEALTHY]);
   await rejects(check([new Error("starting")]), /starting/);
 });
 
 Deno.test("checkCluster() fails if the cluster has fewer nodes than expected", async () => {
-  deepStrictEqual(await check([[]], 0, { nodesMin: 2 }), [0, WELL]);
+  deepStrictEqual(await check([[]], 0, { nodesMin: 2 }), [0, HEALTHY]);
   const [code, said] = await check([[]], 0, { nodesMin: 3 });
   deepStrictEqual([code, said.split(".")[0]], [
     1,
-    "BAD  the cluster has 2 nodes, and 3 are expected",
+    "BAD  the cluster has 2 nodes, expected 3",
   ]);
 });
 
@@ -63,5 +63,8 @@ Deno.test("checkCluster() lists the last success and last error of each job", as
     "   1  scrub  ok     T1            -",
     "   2  scrub  ok     -             T2 no",
   ];
-  deepStrictEqual(await check([[]], 0, { listsJobs: true }), [0, `${table.join("\n")}\n${WELL}`]);
+  deepStrictEqual(await check([[]], 0, { listsJobs: true }), [
+    0,
+    `${table.join("\n")}\n${HEALTHY}`,
+  ]);
 });

@@ -112,11 +112,11 @@ function metricsCommand(parts: ShellParts): Command {
 async function printJson(
   { output, withClient }: ShellParts,
   { json }: JsonFlag,
-  ask: (client: WalrusClient) => Promise<unknown>,
+  fetchReport: (client: WalrusClient) => Promise<unknown>,
 ): Promise<void> {
   await withClient(async (client) => {
-    const answer = await ask(client);
-    output.out(`${json ? printableJson(answer) : showJson(answer, output.paint)}\n`);
+    const response = await fetchReport(client);
+    output.out(`${json ? printableJson(response) : showJson(response, output.paint)}\n`);
   });
 }
 
@@ -140,19 +140,19 @@ function printList<Name extends "nodes" | "topics">(
   table: (items: Awaited<ReturnType<typeof listOf<Name>>>) => string[],
 ): Promise<void> {
   return parts.withClient(async (client) => {
-    const [items, asked] = await Promise.all([
+    const [items, nodeMetrics] = await Promise.all([
       listOf(client, name),
       ifAllowed(client.http<LocalNode>("GET /v1/node")),
     ]);
-    const failure = asked && storageFailureOf(asked);
+    const failure = nodeMetrics && storageFailureOf(nodeMetrics);
     if (failure !== null) parts.warn(problemLine(failure));
     printTable(parts, { [name]: items }, { json, table: () => table(items) });
   });
 }
 
 /** Returns the response, or `null` if the user isn't authorized. */
-function ifAllowed<T>(answer: Promise<T>): Promise<T | null> {
-  return answer.catch((error) => {
+function ifAllowed<T>(response: Promise<T>): Promise<T | null> {
+  return response.catch((error) => {
     if (error instanceof ForbiddenError) return null;
     throw error;
   });
@@ -236,7 +236,7 @@ function deleteCommand(parts: ShellParts): Command {
         // The message count is unknown if a partition has no leader, but the topic can still be deleted.
         const count = messages === null ? "" : `${messages.toLocaleString("en")} `;
         const question = `Delete ${topic} and all its ${count}messages?`;
-        await mustConfirm(parts, { question, refusal: "Nothing was deleted.", yes });
+        await mustConfirm(parts, { question, cancelMessage: "Nothing was deleted.", yes });
         // Pass the topic id, so that a re-created topic with the same name isn't deleted.
         await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
         printOk(parts.output);
@@ -302,7 +302,7 @@ function newBackupFolderCommand(parts: ShellParts): Command {
       parts.withClient(async (client) => {
         const question =
           "Confirm that this is the original cluster. Move its backup to a new folder?";
-        await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
+        await mustConfirm(parts, { question, cancelMessage: "Nothing was changed.", yes });
         const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
         printOk(
           parts.output,

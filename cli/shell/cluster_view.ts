@@ -32,7 +32,7 @@ const MEGABYTE = 1_000_000;
 /** Placeholder for an unknown value. */
 const NONE = "-";
 /** Failure domain columns, shown only if at least one node has a value. */
-const PLACES = ["zone", "machine"] as const;
+const PLACEMENT_KEYS = ["zone", "machine"] as const;
 
 /** Returns the table of nodes. Includes rates if `change` is set. */
 export function nodesTable(
@@ -41,17 +41,19 @@ export function nodesTable(
   change: ClusterChange | null = null,
 ): string[] {
   // `watch` needs the width for its rate columns.
-  const places = PLACES.filter((key) => change === null && nodes.some((node) => node[key]));
-  const head = ["node", "role", "live", "address", "raft", "leaders", "replicas", ...places];
+  const placementKeys = PLACEMENT_KEYS.filter((key) =>
+    change === null && nodes.some((node) => node[key])
+  );
+  const head = ["node", "role", "live", "address", "raft", "leaders", "replicas", ...placementKeys];
   const rows = nodes.map((node) => [
     String(node.id),
     `${node.role}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", lost" : ""}`,
     node.isLive ? "yes" : "NO",
     node.address,
     node.raftAddress,
-    String(node.leads),
-    String(node.holds),
-    ...places.map((key) => node[key] ?? NONE),
+    String(node.leaderCount),
+    String(node.replicaCount),
+    ...placementKeys.map((key) => node[key] ?? NONE),
     ...change === null ? [] : countsOf(node, change),
   ]);
   const counts = change === null ? [] : ["appends/s", "p99 ms", "lag"];
@@ -103,8 +105,8 @@ export function clusterScreen(
   { columns, rows, paint }: ScreenOptions,
 ): string[] {
   const { cluster: { nodes, topicCount }, topics } = change.now;
-  const room = Math.max(0, rows - nodes.length - FIXED_LINES);
-  const shown = topics.slice(0, room);
+  const rowsMax = Math.max(0, rows - nodes.length - FIXED_LINES);
+  const shown = topics.slice(0, rowsMax);
   const hidden = topicCount - shown.length;
   const lines = [
     paint("bold", cut(clusterLine(change), columns)),

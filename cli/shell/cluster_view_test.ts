@@ -23,8 +23,8 @@ function node(id: number, more: Partial<Node> = {}): Node {
     isLive: true,
     isDraining: false,
     isDeclaredLost: false,
-    leads: 1,
-    holds: 12,
+    leaderCount: 1,
+    replicaCount: 12,
     version: null,
     isDiskFull: null,
     storageFailure: null,
@@ -53,15 +53,15 @@ function topic(name: string, more: Partial<Topic> = {}): Topic {
     bytes: 2_500_000,
     retention: { ms: null, bytes: null, messages: null },
     underReplicatedSegments: 0,
-    lossySegments: 0,
+    possibleLossSegments: 0,
     isRecovering: false,
     isCompacted: false,
     ...more,
   };
 }
 
-/** `appended`: messages, by node. */
-function look(atMs: number, appended: Record<number, number>): ClusterSnapshot {
+/** `appended` is the number of appended messages per node. */
+function snapshot(atMs: number, appended: Record<number, number>): ClusterSnapshot {
   const known = (id: number): Partial<Node> =>
     appended[id] === undefined ? {} : {
       appended: { messages: appended[id], bytes: 0 },
@@ -78,9 +78,9 @@ function look(atMs: number, appended: Record<number, number>): ClusterSnapshot {
 
 Deno.test("nodesTable() and topicsTable() align their columns", () => {
   deepStrictEqual(nodesTable([node(1), node(12, { isLive: false, isDraining: true })], paint), [
-    "node  role             live  clients         raft            leads  holds",
-    "1     leader           yes   10.0.0.1:8080   10.0.0.1:6000       1     12",
-    "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000      1     12",
+    "node  role             live  address         raft            leaders  replicas",
+    "1     leader           yes   10.0.0.1:8080   10.0.0.1:6000         1        12",
+    "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000        1        12",
   ]);
   const placed = nodesTable([node(1, { zone: "a", machine: "m1" }), node(2)], paint);
   deepStrictEqual(placed.map((line) => line.split(/ +/).slice(-2).join()), [
@@ -89,7 +89,7 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
     "-,-",
   ]);
   const lost = node(3, { isLive: false, isDraining: true, isDeclaredLost: true });
-  match(nodesTable([lost], paint)[1]!, /^3 +voter, draining, given up +NO /);
+  match(nodesTable([lost], paint)[1]!, /^3 +voter, draining, lost +NO /);
   const led = { messages: 1500, unread: 10 };
   deepStrictEqual(
     topicsTable([
@@ -107,19 +107,19 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
 });
 
 Deno.test("clusterLine() shows rates only of nodes that were not restarted between two snapshots", () => {
-  const before = look(10_000, { 1: 100, 2: 5000 });
+  const before = snapshot(10_000, { 1: 100, 2: 5000 });
   const first = clusterLine({ now: before, before: null });
   strictEqual(
     first,
     "00:00:10Z  2 of 3 nodes live, metadata leader 1, 2 topics, 6 segments, - appends/s",
   );
-  // Node 2 was restarted, so its count began at 0 again.
-  const line = clusterLine({ now: look(12_000, { 1: 2100, 2: 10, 3: 9 }), before });
+  // Node 2 was restarted, so its counter was reset.
+  const line = clusterLine({ now: snapshot(12_000, { 1: 2100, 2: 10, 3: 9 }), before });
   ok(line.endsWith(", 1,000 appends/s"), line);
 });
 
 Deno.test("clusterScreen() shows rates, and fits any screen", () => {
-  const change = { now: look(2_000, { 1: 4000 }), before: look(1_000, { 1: 0 }) };
+  const change = { now: snapshot(2_000, { 1: 4000 }), before: snapshot(1_000, { 1: 0 }) };
   const wide = clusterScreen(change, { columns: 200, rows: 40, paint });
   ok(wide[3]!.endsWith("4,000     3.1  1,700"), wide[3]);
   ok(wide[4]!.endsWith("-       -      -"), wide[4]);
@@ -134,9 +134,9 @@ Deno.test("clusterScreen() shows rates, and fits any screen", () => {
   strictEqual(cut.at(-1), "… and 485 more topics");
 });
 
-Deno.test("clusterScreen() shortens long names of topics, so that the numbers stay visible", () => {
+Deno.test("clusterScreen() truncates long topic names, so that the numbers stay visible", () => {
   const names = [1, 2].map((i) => `my-app-KSTREAM-AGGREGATE-STATE-STORE-000000000${i}-changelog`);
-  const now = { ...look(1_000, {}), topics: names.map((name) => topic(name)) };
+  const now = { ...snapshot(1_000, {}), topics: names.map((name) => topic(name)) };
   const lines = clusterScreen({ now, before: null }, { columns: 100, rows: 40, paint });
   match(lines.at(-2)!, /^my-app-KSTREAM…001-changelog {2}node 1 .* default$/);
   match(lines.at(-1)!, /^my-app-KSTREAM…002-changelog {2}node 1 .* default$/);
@@ -146,7 +146,7 @@ Deno.test("clusterScreen() shortens long names of topics, so that the numbers st
   );
 });
 
-Deno.test("alignedTable() takes more rows than a call takes arguments", () => {
+Deno.test("alignedTable() accepts more rows than the engine's argument limit", () => {
   const rows = Array.from({ length: 150_000 }, () => ["logs"]);
   strictEqual(alignedTable(["topic"], rows, { right: [] }).length, rows.length + 1);
 });

@@ -12,7 +12,7 @@ export interface KnownNames {
   /** Node ids. */
   nodes: Iterable<number>;
   /** Returns the candidate paths for a path prefix. Directory paths end with a slash. */
-  paths: (begun: string) => string[];
+  paths: (prefix: string) => string[];
 }
 
 /** Returns the completions of the last word of `line`, and that word. Complete words end with a space. */
@@ -26,7 +26,7 @@ export function complete(
   if (words.length === 1) {
     const lower = last.toLowerCase();
     const names = commands.map((command) => command.name());
-    return [names.filter((name) => name.startsWith(lower)).map(whole), last];
+    return [names.filter((name) => name.startsWith(lower)).map(completeWord), last];
   }
   const name = words[0]!.toLowerCase();
   let command = commands.find((command) => command.name() === name);
@@ -52,37 +52,39 @@ function candidatesFor(
   );
   if (option !== undefined && (option.required || option.optional)) {
     if (option.long === "--file") return known.paths(last);
-    return (option.argChoices ?? []).map(whole);
+    return (option.argChoices ?? []).map(completeWord);
   }
   if (last.startsWith("-")) {
     const flags = command.options.flatMap(({ long }) => long ?? []).filter((flag) =>
       !before.includes(flag)
     );
-    return [...flags, "--help"].map(whole);
+    return [...flags, "--help"].map(completeWord);
   }
   // Count the positional arguments. A flag's value is miscounted as one, which only suppresses a suggestion.
-  const place = before.filter((word) => !word.startsWith("-")).length;
-  if (place > 0) return [];
-  if (command.commands.length > 0) return command.commands.map((child) => whole(child.name()));
+  const argumentIndex = before.filter((word) => !word.startsWith("-")).length;
+  if (argumentIndex > 0) return [];
+  if (command.commands.length > 0) {
+    return command.commands.map((child) => completeWord(child.name()));
+  }
   switch (command.registeredArguments[0]?.name()) {
     case "topic":
-      return [...known.topics].sort().map(whole);
+      return [...known.topics].sort().map(completeWord);
     case "id":
-      return [...known.nodes].sort((a, b) => a - b).map(String).map(whole);
+      return [...known.nodes].sort((a, b) => a - b).map(String).map(completeWord);
     case "command":
-      return commands.map((command) => command.name()).map(whole);
+      return commands.map((command) => command.name()).map(completeWord);
     default:
       return [];
   }
 }
 
-function whole(word: string): string {
+function completeWord(word: string): string {
   return `${word} `;
 }
 
-/** Returns all paths in the directory of `begun`. See {@link KnownNames.paths}. */
-export function pathsFrom(begun: string): string[] {
-  const folder = begun.slice(0, begun.lastIndexOf("/") + 1);
+/** Returns all paths in the directory of `prefix`. See {@link KnownNames.paths}. */
+export function pathsFrom(prefix: string): string[] {
+  const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   try {
     return [...Deno.readDirSync(folder === "" ? "." : folder)]
       .map(({ name, isDirectory }) => `${folder}${name}${isDirectory ? "/" : " "}`)

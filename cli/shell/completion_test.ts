@@ -60,7 +60,7 @@ Deno.test("complete() offers each flag once, and its values", () => {
   deepStrictEqual(candidates("put logs --key "), []);
 });
 
-Deno.test("pathsFrom() lists the folder of a path", async () => {
+Deno.test("pathsFrom() lists the directory of a path", async () => {
   await inFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/a.log`, "");
     await Deno.mkdir(`${folder}/b`);

@@ -74,19 +74,21 @@ function groupsTable(groups: readonly Group[]): string[] {
 
 /** Returns the table of a group's committed offsets. */
 export function offsetsTable(
-  { members, positions }: Pick<GroupDetails, "members" | "positions">,
+  { members, offsets }: Pick<GroupDetails, "members" | "offsets">,
 ): string[] {
   const byId = new Map(members.map((member) => [member.id, member]));
   const counts = ["committed", "end", "lag"];
-  const rows = positions.map(({ committed, committedTime, end, lag, member: id, ...place }) => {
-    const member = byId.get(id ?? "");
-    return [
-      `${place.topic}/${place.partition}`,
-      ...[committed, end, lag].map(countText),
-      committedTime === null ? NONE : timeText(Date.parse(committedTime)),
-      member === undefined ? NONE : `${member.client} at ${member.host}`,
-    ];
-  });
+  const rows = offsets.map(
+    ({ committed, committedTime, end, lag, member: id, ...topicPartition }) => {
+      const member = byId.get(id ?? "");
+      return [
+        `${topicPartition.topic}/${topicPartition.partition}`,
+        ...[committed, end, lag].map(countText),
+        committedTime === null ? NONE : timeText(Date.parse(committedTime)),
+        member === undefined ? NONE : `${member.client} at ${member.host}`,
+      ];
+    },
+  );
   return alignedTable(["partition", ...counts, "last commit", "member"], rows, { right: counts });
 }
 
@@ -110,8 +112,8 @@ function resetCommand(parts: ShellParts): Command {
       parts.withClient(async (client) => {
         const isDryRun = dryRun === true;
         const { partition, topic: name } = splitPartition(topic)!;
-        const place = { topic: name, ...partition !== null && { partition } };
-        const reset: GroupReset = { ...place, ...to, dryRun: isDryRun };
+        const topicPartition = { topic: name, ...partition !== null && { partition } };
+        const reset: GroupReset = { ...topicPartition, ...to, dryRun: isDryRun };
         const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, reset);
         const table = () => changesTable(changes, { isDryRun });
         printTable(parts, { changes }, { json, table });

@@ -151,16 +151,16 @@ function hexOf(bytes: Uint8Array): string {
   for (let at = 0; at < bytes.length; at += HEX_ROW_BYTES) {
     const row = bytes.subarray(at, at + HEX_ROW_BYTES);
     const pairs = Array.from(row, (byte, i) => `${i === 8 ? " " : ""}${twoDigits(byte)} `).join("");
-    const letters = Array.from(
+    const characters = Array.from(
       row,
       (byte) => byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : ".",
     );
-    text += `${place(at)}  ${pairs.padEnd(HEX_ROW_BYTES * 3 + 1)} |${letters.join("")}|\n`;
+    text += `${offsetText(at)}  ${pairs.padEnd(HEX_ROW_BYTES * 3 + 1)} |${characters.join("")}|\n`;
   }
-  return `${text}${place(bytes.length)}\n`;
+  return `${text}${offsetText(bytes.length)}\n`;
 }
 
-function place(at: number): string {
+function offsetText(at: number): string {
   return at.toString(16).padStart(8, "0");
 }
 

@@ -95,10 +95,10 @@ export function unknownCommandError(
 /** Prints JSON on one line, or a table. */
 export function printTable<T>(
   { output }: Pick<ShellParts, "output">,
-  answer: T,
-  { json, table }: { json: boolean | undefined; table: (answer: T) => readonly string[] },
+  response: T,
+  { json, table }: { json: boolean | undefined; table: (response: T) => readonly string[] },
 ): void {
-  const lines = json ? [printableJson(answer)] : table(answer);
+  const lines = json ? [printableJson(response)] : table(response);
   output.out(lines.map((line) => `${line}\n`).join(""));
 }
 
@@ -118,10 +118,14 @@ export function topicName(text: string): string {
   throw new UsageError(`Invalid topic name ${JSON.stringify(text)}: ${TOPIC_NAME_RULE}.`);
 }
 
-/** Prompts before an irreversible step, unless `yes` is set or there is no terminal. Throws `refusal` if declined. */
+/** Prompts on a terminal before an irreversible step, unless `yes` is set. Throws `cancelMessage` if declined. */
 export async function mustConfirm(
   { confirm }: ShellParts,
-  { question, refusal, yes }: { question: string; refusal: string; yes: boolean | undefined },
+  { question, cancelMessage, yes }: {
+    question: string;
+    cancelMessage: string;
+    yes: boolean | undefined;
+  },
 ): Promise<void> {
-  if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(refusal);
+  if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(cancelMessage);
 }

@@ -39,7 +39,7 @@ export async function putMany<M extends Bytes | NewMessage>(
   let sent = 0;
   let acknowledged = 0;
   /** Input numbers of the failed messages. At most `IN_FLIGHT_MAX` entries. */
-  const refused: number[] = [];
+  const rejected: number[] = [];
   let unknown: Error | null = null;
   let failure: { number: number; error: Error } | null = null;
   const source = messages[Symbol.asyncIterator]();
@@ -64,7 +64,7 @@ export async function putMany<M extends Bytes | NewMessage>(
       inFlight.push(
         put(message)
           .then(() => void acknowledged++, (error) => {
-            refused.push(number);
+            rejected.push(number);
             handleFailure(number, error);
           })
           .finally(() => bytesInFlight -= length),
@@ -80,7 +80,7 @@ export async function putMany<M extends Bytes | NewMessage>(
   }
   source.return?.().catch(() => {}); // Don't await it: the source may still be waiting for input.
   await Promise.all(inFlight);
-  if (failure !== null) throw failureOf(failure, { unit, sent, acknowledged, refused, unknown });
+  if (failure !== null) throw failureOf(failure, { unit, sent, acknowledged, rejected, unknown });
   return sent;
 }
 
@@ -96,21 +96,21 @@ function failureOf(
     unit: string;
     sent: number;
     acknowledged: number;
-    refused: readonly number[];
+    rejected: readonly number[];
     unknown: Error | null;
   },
 ): FailureError {
   const { number, error } = failure;
-  const { unit, sent, acknowledged, refused, unknown } = rest;
+  const { unit, sent, acknowledged, rejected, unknown } = rest;
   // Client errors end with a period, but server errors don't.
-  const why = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
+  const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
   const unsure = unknown === null
     ? ""
     : ` The unacknowledged ones may or may not have been written.`;
   // Messages after the first failed one may still be acknowledged, so list the failed ones.
-  const which = refused.length > 1 ? `: ${rangesOf(refused)}` : "";
+  const which = rejected.length > 1 ? `: ${rangesOf(rejected)}` : "";
   return new FailureError(
-    `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${why} Of ${sent} ${unit}s sent, ` +
+    `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +
       `${acknowledged} were acknowledged and ${sent - acknowledged} were not${which}.${unsure}`,
     { cause: unknown ?? error },
   );

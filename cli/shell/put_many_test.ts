@@ -26,7 +26,7 @@ Deno.test("putMany() appends all messages in order, with a limit on those in fli
   strictEqual(underWayMax, IN_FLIGHT_MAX);
 });
 
-Deno.test("putMany() has only few long messages in flight: all must pass a slow link in time", async () => {
+Deno.test("putMany() limits large messages in flight, so that they don't time out on a slow link", async () => {
   const messages = Array.from({ length: 20 }, () => new Uint8Array(300_000));
   let inFlightCount = 0;
   const put = async () => {
@@ -42,11 +42,13 @@ Deno.test("putMany() stops at a failure, and reports which message failed and ho
     new TextDecoder().decode(message) === "2" ? Promise.reject(error) : Promise.resolve();
   await rejects(
     putMany(failing(new ServerError("no")), lines(100_000), UNIT),
-    /^FailureError: Line 3: no\. Of \d{1,3} lines sent, \d+ are acknowledged and 1 are not\.$/,
+    /^FailureError: Line 3: no\. Of \d{1,3} lines sent, \d+ were acknowledged and 1 were not\.$/,
   );
   await rejects(putMany(failing(new OutcomeUnknownError("lost.")), lines(3), UNIT), (error) => {
     strictEqual(exitCodeOf(error), EXIT.unknown);
-    return /1 are not\. These may be in the topic or not\.$/.test((error as Error).message);
+    return /1 were not\. The unacknowledged ones may or may not have been written\.$/.test(
+      (error as Error).message,
+    );
   });
 });
 
@@ -56,7 +58,8 @@ Deno.test("putMany() lists all messages that are not acknowledged", async () => 
     isRefused(new TextDecoder().decode(message))
       ? new Promise<void>((_, reject) => setTimeout(() => reject(new OutcomeUnknownError("lost"))))
       : Promise.resolve();
-  const told = /Of 9 lines sent, 5 are acknowledged and 4 are not: 3, 5 to 7\. These may/;
+  const told =
+    /Of 9 lines sent, 5 were acknowledged and 4 were not: 3, 5 to 7\. The unacknowledged/;
   await rejects(putMany(put, lines(9), UNIT), told);
 });
 
@@ -67,11 +70,11 @@ Deno.test("putMany() reports what is acknowledged if its source fails", async ()
   }
   await rejects(
     putMany(() => Promise.resolve(), cutOff(), UNIT),
-    /^FailureError: Line 3: The line exceeds the limit of 5 bytes\. Of 2 lines sent, 2 are acknowledged and 0/,
+    /^FailureError: Line 3: The line exceeds the limit of 5 bytes\. Of 2 lines sent, 2 were acknowledged and 0/,
   );
 });
 
-Deno.test("putMany() ends at a failure without waiting for the next message", async () => {
+Deno.test("putMany() stops at a failure without waiting for the next message", async () => {
   async function* quiet() {
     yield new Uint8Array(1);
     await new Promise(() => {});

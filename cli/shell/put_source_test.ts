@@ -6,14 +6,14 @@ import { sourceOf } from "./put_source.ts";
 
 const AT_A_SHELL = { standardInput: async function* () {} };
 
-Deno.test("sourceOf() joins the words, and refuses an argument that is not UTF-8", async () => {
+Deno.test("sourceOf() joins the arguments, and rejects invalid UTF-8", async () => {
   const flags = {};
   const source = await sourceOf(["two", "words 🎉"], flags, AT_A_SHELL)();
   deepStrictEqual(source, { kind: "one", message: new TextEncoder().encode("two words 🎉") });
-  // Deno.args has this for $'x\xff'.
+  // Deno.args decodes $'x\xff' to this string.
   throws(() => sourceOf(["x\ufffd"], flags, AT_A_SHELL), (error) => {
     return error instanceof UsageError &&
-      /not UTF-8.*use - or --file <path>/.test(error.message);
+      /not valid UTF-8.*use - or --file <path>/.test(error.message);
   });
   throws(() => sourceOf(["x\ufffd"], flags, { standardInput: null }), /use --file <path>/);
 });

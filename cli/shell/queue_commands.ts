@@ -29,7 +29,7 @@ import {
 } from "./parts.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
-const ONE_SENT: RedriveResult = { sent: 1, deleted: 0, left: 0 };
+const ONE_SENT: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
 
 function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
   return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
@@ -67,15 +67,15 @@ export function queuesCommand(parts: ShellParts): Command {
 
 function queuesTable(queues: readonly Queue[]): string[] {
   const rows = queues.map((queue) => {
-    const { deadLetters, delayed, dying, lost, oldestTime, retried, taken, waiting } = queue;
-    const silent = queue.unavailablePartitions;
+    const { deadLetters, delayed, archiving, lost, oldestTime, retried, acquired, waiting } = queue;
+    const unavailableCount = queue.unavailablePartitions;
     return [
       queue.topic,
       queue.name,
-      ...[waiting, taken, delayed, retried, deadLetters + dying, lost].map(grouped),
+      ...[waiting, acquired, delayed, retried, deadLetters + archiving, lost].map(grouped),
       oldestTime === null ? "-" : timeText(Date.parse(oldestTime)),
-      silent > 0
-        ? `${counted(silent, "partition")} unavailable`
+      unavailableCount > 0
+        ? `${counted(unavailableCount, "partition")} unavailable`
         : queue.isFull
         ? "full"
         : queue.problem ?? "",
@@ -85,7 +85,7 @@ function queuesTable(queues: readonly Queue[]): string[] {
 }
 
 function detailsTables(details: QueueDetails): string[] {
-  const workers = details.workers.map(({ taken, worker }) => [worker || "-", grouped(taken)]);
+  const workers = details.workers.map(({ acquired, worker }) => [worker || "-", grouped(acquired)]);
   const settings = details.settings.map((
     { description, name, value },
   ) => [name, value, description]);
@@ -130,7 +130,7 @@ function purgeCommand(parts: ShellParts): Command {
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
-        await mustConfirm(parts, { question, refusal: "Nothing was purged.", yes });
+        await mustConfirm(parts, { question, cancelMessage: "Nothing was purged.", yes });
         const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
         printOk(parts.output, ` ${counted(purged, "message")} purged`);
       })
@@ -162,11 +162,15 @@ function seekCommand(parts: ShellParts): Command {
     .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((place: string, queue: string, { dryRun = false, json, to, yes }: SeekFlags) =>
+    .action((partitionName: string, queue: string, { dryRun = false, json, to, yes }: SeekFlags) =>
       parts.withClient(async (client) => {
         const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
-        await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes: yes || dryRun });
-        const { partition, topic } = splitPartition(place)!;
+        await mustConfirm(parts, {
+          question,
+          cancelMessage: "Nothing was changed.",
+          yes: yes || dryRun,
+        });
+        const { partition, topic } = splitPartition(partitionName)!;
         const body = { ...to, dryRun, ...partition !== null && { partition } };
         const { changes } = await client.http<QueueChanges>(
           `POST ${pathOf(topic, queue)}/seek`,
@@ -211,7 +215,7 @@ function deadLettersCommand(parts: ShellParts): Command {
         const page = await client.http<DeadLetterPage>(
           `GET ${pathOf(topic, queue)}/dead-letters?from=${from}`,
         );
-        const rows = page.letters.map((
+        const rows = page.deadLetters.map((
           { attempts, deadLetterOffset, offset, partition, reason, time },
         ) => [
           ...[deadLetterOffset, partition, offset, attempts].map(String),
@@ -238,21 +242,21 @@ function redriveCommand(parts: ShellParts): Command {
     .action((
       topic: string,
       queue: string,
-      letter: number | undefined,
+      id: number | undefined,
       { json }: { json?: boolean },
     ) =>
       parts.withClient(async (client) => {
         const path = pathOf(topic, queue);
-        const result = letter === undefined
+        const result = id === undefined
           ? await client.http<RedriveResult>(`POST ${path}/redrive`)
-          : await client.http(`POST ${path}/dead-letters/${letter}/redrive`).then(() => ONE_SENT);
+          : await client.http(`POST ${path}/dead-letters/${id}/redrive`).then(() => ONE_SENT);
         const names = ["redriven", "already deleted", "remaining"];
-        const row = [result.sent, result.deleted, result.left].map(grouped);
+        const row = [result.redriven, result.deleted, result.remaining].map(grouped);
         printTable(parts, result, {
           json,
           table: () => alignedTable(names, [row], { right: names }),
         });
-        if (result.left > 0) {
+        if (result.remaining > 0) {
           parts.warn("Run the command again after workers have reduced the backlog.");
         }
       })
@@ -271,7 +275,7 @@ function deleteCommand(parts: ShellParts): Command {
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question = `Delete ${printableText(queue)} and its delivery state?`;
-        await mustConfirm(parts, { question, refusal: "Nothing was deleted.", yes });
+        await mustConfirm(parts, { question, cancelMessage: "Nothing was deleted.", yes });
         await client.http(`DELETE ${pathOf(topic, queue)}`);
         printOk(parts.output);
       })

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
 import { until } from "../../tests/cluster/mod.ts";
-import { PATIENT } from "../../tests/helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { painterFor } from "../common/mod.ts";
 import { runProgram } from "../program.ts";
 
 const PATH = "/v1/topics/t/queues/q";
 
-/** Runs `walrus cli queues`, and returns all that it prints. */
+/** Runs `walrus cli queues`, and returns its output. */
 async function queues(address: string, command: string): Promise<string> {
   let text = "";
   const say = (part: string) => void (text += part), paint = painterFor(false);
@@ -29,7 +29,7 @@ async function queues(address: string, command: string): Promise<string> {
 
 Deno.test("walrus cli queues lists and redrives dead letters, purges and seeks", async () => {
   await using node = await startTestNode();
-  await using client = await WalrusClient.connect(node.address, PATIENT);
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   const run = (command: string) => queues(node.address, command);
   await client.register("t");
   await client.produce("t", ["a", "b", "c"]);
@@ -39,11 +39,11 @@ Deno.test("walrus cli queues lists and redrives dead letters, purges and seeks",
     "it has its letter",
     async () => (await client.http<QueueDetails>(`GET ${PATH}`)).deadLetters === 1,
   );
-  assert.match(await run("dead-letters t q"), /^letter .* reason\n +0 +0 +0 +1 .* no address\n$/);
-  assert.match(await run("redrive t q 0"), /^sent back .*\n +1 +0 +0\n$/);
-  assert.match(await run("redrive t q 0"), /it was sent back already/);
-  assert.equal(await run("purge t q --yes"), "OK 3 jobs dropped\n");
-  assert.match(await run("seek t q --to earliest --dry-run"), /would be\nt\/0 +3 +0\n$/);
+  assert.match(await run("dead-letters t q"), /^id .* reason\n +0 +0 +0 +1 .* no address\n$/);
+  assert.match(await run("redrive t q 0"), /^redriven .*\n +1 +0 +0\n$/);
+  assert.match(await run("redrive t q 0"), /already redriven/);
+  assert.equal(await run("purge t q --yes"), "OK 3 messages purged\n");
+  assert.match(await run("seek t q --to earliest --dry-run"), /new\nt\/0 +3 +0\n$/);
   assert.match(await run("seek t/0 q --to 1 --yes"), /after\nt\/0 +3 +1\nOK\n$/);
-  assert.match(await run("seek t q --to tomorrow"), /It must be earliest, latest/);
+  assert.match(await run("seek t q --to tomorrow"), /Expected earliest, latest/);
 });

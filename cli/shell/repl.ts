@@ -40,12 +40,12 @@ export interface ReplOptions {
   /** If true, prints a greeting and a prompt, and enables line editing. If false, any failed line causes exit code 1. */
   isInteractive: boolean;
   /** Name of the node in the greeting. Default: its address. */
-  place?: string | undefined;
+  targetName?: string | undefined;
 }
 
 /** Runs commands until `exit`, `quit` or the end of input. Returns the exit code. */
 export async function runRepl(options: ReplOptions): Promise<number> {
-  const { client, output, isInteractive, place } = options;
+  const { client, output, isInteractive, targetName } = options;
   const path = isInteractive ? historyPath((name) => Deno.env.get(name)) : null;
   const history = loadHistory(path);
   const session = new ReplSession(options);
@@ -77,7 +77,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   if (isInteractive) {
     output.out(
       `Connected to ${
-        place ?? client.address
+        targetName ?? client.address
       }. Type help for a list of commands, Tab to complete, Ctrl-D to quit.\n`,
     );
   }

@@ -1,7 +1,7 @@
 import { deepStrictEqual, ok, strictEqual } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT, startFakeNode } from "../../tests/helpers/client/mod.ts";
+import { LONG_TIMEOUT, startFakeNode } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { inFolder, testThatNeeds } from "../../tests/helpers/world/mod.ts";
 
@@ -10,14 +10,14 @@ const test = testThatNeeds("script");
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 const RESPONSE_TIMEOUT_MS = 60_000;
-/** On a busy machine, the stand-in for a node may be slow to accept a connection. */
+/** On a busy host, the fake node may be slow to accept a connection. */
 const WAITING = "--wait 60";
-/** `script` runs its command with the user's shell. That may be `/usr/sbin/nologin`, or end in its own way. */
+/** `script` runs its command with the user's shell, which may be `/usr/sbin/nologin` or have other exit behaviour. */
 const SHELL = "/bin/sh";
 /** Switches back from the terminal's alternate screen. */
 const LEFT_SCREEN = "\x1b[?1049l";
 
-/** The prompt in a terminal, which the Linux command `script` makes. */
+/** The interactive shell in a pseudo-terminal, which the Linux command `script` provides. */
 class Terminal {
   #text = "";
   #read = 0;
@@ -27,7 +27,7 @@ class Terminal {
   #wake = () => {};
 
   constructor(words: string, environment: Record<string, string>) {
-    // Without `exec`, some shells stay, and end with an error of their own after Ctrl-C.
+    // Without `exec`, some shells keep running, and exit with their own error after Ctrl-C.
     const command =
       `exec ${Deno.execPath()} run -q -A --config ${CONFIG} ${MAIN} cli ${WAITING} ${words}`;
     this.#child = new Deno.Command("script", {
@@ -41,7 +41,7 @@ class Terminal {
     this.#ended = this.#collect();
   }
 
-  /** Everything that was shown. */
+  /** All terminal output so far. */
   get text(): string {
     return this.#text;
   }
@@ -50,7 +50,7 @@ class Terminal {
     await this.#keys.write(new TextEncoder().encode(keys));
   }
 
-  /** Waits until `text` is shown, after the text of the last call. */
+  /** Waits until `text` appears after the previous match. */
   async shows(text: string): Promise<void> {
     const endMs = performance.now() + RESPONSE_TIMEOUT_MS;
     while (true) {
@@ -88,7 +88,7 @@ class Terminal {
 
 test("walrus cli on a terminal has completion, help, error messages and history", async () => {
   await using standIn = await startTestNode();
-  await using client = await WalrusClient.connect(standIn.address, PATIENT);
+  await using client = await WalrusClient.connect(standIn.address, LONG_TIMEOUT);
   await inFolder(async (home) => {
     const first = new Terminal(`--addr ${standIn.address}`, { XDG_STATE_HOME: home });
     await first.shows("walrus> ");
@@ -117,14 +117,14 @@ test("walrus cli on a terminal has completion, help, error messages and history"
     await first.shows("two  words");
     await client.put("web-logs", "and more");
     await first.shows("and more");
-    await first.type("\x03"); // Ctrl-C ends the tail, not the prompt
+    await first.type("\x03"); // Ctrl-C stops the tail, not the shell
     await first.shows("walrus> ");
     await first.type("watch\r");
     await first.shows("1 of 1 nodes live");
     await first.type("\x03");
     await first.shows("walrus> ");
     await first.type("watch\r");
-    await first.shows("Press q to end.");
+    await first.shows("Press q to quit.");
     await first.type("q");
     await first.shows(LEFT_SCREEN);
     await first.shows("walrus> ");
@@ -148,22 +148,22 @@ test("walrus cli on a terminal has completion, help, error messages and history"
   });
 });
 
-test("walrus cli watch ends at q and at Ctrl-C", async () => {
+test("walrus cli watch exits on q and on Ctrl-C", async () => {
   await using standIn = await startTestNode();
   for (const key of ["q", "\x03"]) {
     const terminal = new Terminal("watch", { WALRUS_ADDR: standIn.address });
-    await terminal.shows("Press q to end.");
+    await terminal.shows("Press q to quit.");
     await terminal.type(key);
     await terminal.shows(LEFT_SCREEN);
     strictEqual(await terminal.exitCode(), 0);
   }
 });
 
-test("walrus cli watch goes on in the background if its output is a file", async () => {
+test("walrus cli watch keeps running in the background if its output is a file", async () => {
   await using standIn = await startTestNode();
   const watch =
     `${Deno.execPath()} run -q -A --config ${CONFIG} ${MAIN} cli ${WAITING} watch --json --count 1`;
-  // As at a prompt, `set -m` gives the job a process group of its own. `wait` also returns when it is stopped.
+  // `set -m` gives the job its own process group, as an interactive shell does. `wait` also returns if the job stops.
   const script = `bash -c 'set -m; ${watch} > /dev/null & wait $!'`;
   const { code } = await new Deno.Command("script", {
     args: ["-qec", script, "/dev/null"],
@@ -172,7 +172,7 @@ test("walrus cli watch goes on in the background if its output is a file", async
   strictEqual(code, 0);
 });
 
-test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () => {
+test("walrus cli on a terminal returns to the prompt on Ctrl-C", async () => {
   await using standIn = await startFakeNode();
   await inFolder(async (home) => {
     const terminal = new Terminal(`--addr ${standIn.address}`, { XDG_STATE_HOME: home });
@@ -194,14 +194,14 @@ test("walrus cli on a terminal returns to the prompt at Ctrl-C", async () => {
   });
 });
 
-test("walrus cli asks for a password without showing or keeping it", async () => {
+test("walrus cli prompts for a password without echoing or saving it", async () => {
   await inFolder(async (home) => {
     await using node = await startTestNode({}, { dataDir: home });
     const environment = { WALRUS_ADDR: node.address, XDG_STATE_HOME: home };
     const typeTwice = async (terminal: Terminal) => {
-      await terminal.shows("New password of alice: ");
+      await terminal.shows("New password for alice: ");
       await terminal.type("open sesame\r");
-      await terminal.shows("The same again: ");
+      await terminal.shows("Confirm password: ");
       await terminal.type("open sesame\r");
       await terminal.shows("OK");
     };
@@ -214,9 +214,9 @@ test("walrus cli asks for a password without showing or keeping it", async () =>
     await typeTwice(prompt);
     await prompt.shows("walrus> ");
     await prompt.type("users password alice\r");
-    await prompt.shows("New password of alice: ");
+    await prompt.shows("New password for alice: ");
     await prompt.type("\x03");
-    await prompt.shows("Nothing was done.");
+    await prompt.shows("Nothing was changed.");
     await prompt.type("quit\r");
     strictEqual(await prompt.exitCode(), 0);
     for (const terminal of [command, prompt]) ok(!terminal.text.includes("sesame"));
@@ -225,9 +225,9 @@ test("walrus cli asks for a password without showing or keeping it", async () =>
   });
 });
 
-test("walrus cli delete asks for confirmation on a terminal", async () => {
+test("walrus cli delete prompts for confirmation on a terminal", async () => {
   await using node = await startTestNode();
-  await using client = await WalrusClient.connect(node.address, PATIENT);
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   const register = async () => {
     await client.register("t");
     await client.produce("t", Array.from({ length: 1200 }, () => "x"));

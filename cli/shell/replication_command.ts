@@ -34,7 +34,7 @@ export function replicationCommand(parts: ShellParts): Command {
             `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
             `to ${factor} and delete the excess replicas?`;
           const yes = flags.yes || factor >= now.replicationFactor;
-          await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
+          await mustConfirm(parts, { question, cancelMessage: "Nothing was changed.", yes });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
           now = await client.http<Replication>(`GET ${path}`);
         }

@@ -32,7 +32,7 @@ Deno.test("walrus cli finishes a script's last command after the end of its inpu
   deepStrictEqual([code, new TextDecoder().decode(stdout)], [0, "a\nb\nc\n"]);
 });
 
-Deno.test("walrus cli stops a script when nobody reads its output any more", async () => {
+Deno.test("walrus cli stops a script when its output pipe is closed", async () => {
   await using standIn = await startFakeNode();
   const messages = ["a", "b", "c"].map((text) => new TextEncoder().encode(text));
   standIn.node.topics.set("t", { messages, cursor: 0 });

@@ -102,8 +102,8 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       const { runRepl } = await import("./repl.ts");
       const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
       const { dataDir } = shell.opts<ShellFlags>();
-      const place = dataDir ? `the node in ${dataDir}` : undefined;
-      return await runRepl({ client, output, isInteractive, place });
+      const targetName = dataDir ? `the node in ${dataDir}` : undefined;
+      return await runRepl({ client, output, isInteractive, targetName });
     });
   });
   for (const command of commands) shell.addCommand(command);
@@ -124,11 +124,11 @@ async function connect(
   const endMs = Math.max(readyUntilMs, connectUntilMs);
   // Rotate the addresses on each pass, because the first node to respond may not be the first to become ready.
   for (
-    let inTurn = dataDir ? [OWNER_SOCKET_ADDRESS] : addr;;
-    inTurn = [...inTurn.slice(1), inTurn[0]!]
+    let addressOrder = dataDir ? [OWNER_SOCKET_ADDRESS] : addr;;
+    addressOrder = [...addressOrder.slice(1), addressOrder[0]!]
   ) {
     try {
-      const client = await WalrusClient.connect(inTurn, { timeoutMs: timeout, ...access() });
+      const client = await WalrusClient.connect(addressOrder, { timeoutMs: timeout, ...access() });
       if (wait === 0) return client;
       const isReady = await client.http<LocalNode>("GET /v1/node")
         .then((node) => node.raftLeader !== null && !node.storageFailure)

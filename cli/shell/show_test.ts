@@ -19,8 +19,8 @@ Deno.test("printable() escapes all control characters", () => {
   }));
 });
 
-Deno.test("printable() escapes bytes where they are not UTF-8, also in a long message", () => {
-  // The limits of valid first and second bytes.
+Deno.test("printable() escapes invalid UTF-8 bytes, even in a large message", () => {
+  // Boundary values of valid first and second bytes.
   const limits = "41 7f 80 8f 90 9f a0 bf c0 c1 c2 df e0 ed ee ef f0 f1 f4 f5 f7 f8 ff".split(" ");
   const byte = fc.constantFrom(...limits.map((hex) => Number.parseInt(hex, 16)));
   fc.assert(

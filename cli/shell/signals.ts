@@ -18,10 +18,11 @@ export async function interruptibleBySignals<T>(
 ): Promise<T> {
   const controller = new AbortController();
   const signals = Deno.build.os === "windows" ? SIGNALS.slice(0, 1) : SIGNALS;
-  const forget = () => signals.forEach((signal) => Deno.removeSignalListener(signal, stop));
+  const removeListeners = () =>
+    signals.forEach((signal) => Deno.removeSignalListener(signal, stop));
   const stop = () => {
     controller.abort();
-    forget();
+    removeListeners();
   };
   for (const signal of signals) Deno.addSignalListener(signal, stop);
   // Don't read keys if the output is redirected. In a background job (`watch --json > rates &`) that would suspend the
@@ -32,7 +33,7 @@ export async function interruptibleBySignals<T>(
     return await action(controller.signal);
   } finally {
     if (hasKeys) Deno.stdin.setRaw(false);
-    if (!controller.signal.aborted) forget();
+    if (!controller.signal.aborted) removeListeners();
   }
 }
 

@@ -32,7 +32,7 @@ function startCli(address: string, ...words: string[]): Deno.ChildProcess {
 }
 
 Deno.test({
-  name: "walrus cli tail returns 0 at Ctrl-C, after printing everything it received",
+  name: "walrus cli tail returns 0 on Ctrl-C, after printing everything it received",
   ignore: Deno.build.os === "windows",
   fn: async () => {
     await using node = await startTestNode();
@@ -48,7 +48,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "walrus cli get prints all messages that it took before Ctrl-C",
+  name: "walrus cli get prints all messages that it consumed before Ctrl-C",
   ignore: Deno.build.os === "windows",
   fn: async () => {
     await using standIn = await startFakeNode();

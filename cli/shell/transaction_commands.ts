@@ -69,7 +69,7 @@ function abortCommand(parts: ShellParts): Command {
           );
         }
         const question = questionOf(found);
-        await mustConfirm(parts, { question, refusal: "Nothing was aborted.", yes });
+        await mustConfirm(parts, { question, cancelMessage: "Nothing was aborted.", yes });
         await client.http(`DELETE /v1/transactions/${found.producerId}`);
         printOk(parts.output);
       })

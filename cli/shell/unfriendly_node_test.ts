@@ -11,17 +11,17 @@ const HARM = "logs\x1b]0;title\x07\x1b[2J\x9b2J\u202e\r";
 /** Characters that the output must not contain. */
 const HARMFUL = /[^\P{Cc}\n]|\u202e/u;
 
-/** Its answer to every request of the HTTP API. The keys are those of all of them. */
+/** The response to every HTTP request. It has the fields of all routes. */
 const HTTP_RESPONSE = {
-  letters: [{ deadLetterOffset: HARM, reason: HARM, time: null }],
-  nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leads: HARM, isLive: true }],
+  deadLetters: [{ deadLetterOffset: HARM, reason: HARM, time: null }],
+  nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leaderCount: HARM, isLive: true }],
   topics: [{ name: HARM, leaders: [HARM], segments: 1, bytes: 1, fsync: HARM, messages: null }],
   groups: [{ name: HARM, state: HARM, topics: [HARM] }],
   members: [],
   next: null,
-  positions: [{ topic: HARM, partition: 0, member: null, committedTime: null }],
-  rights: [],
-  users: [{ name: HARM, canLogIn: true, quota: {}, rights: [{ name: HARM }] }],
+  offsets: [{ topic: HARM, partition: 0, member: null, committedTime: null }],
+  acls: [],
+  users: [{ name: HARM, canLogIn: true, quota: {}, acls: [{ name: HARM }] }],
   quota: {},
   problems: [{ severity: "error", text: HARM, advice: HARM }],
   partitions: [{ firstOffset: 0, partition: 0, startOffset: 0, endOffset: 1 }],
@@ -36,8 +36,8 @@ const HTTP_RESPONSE = {
   changes: [{ topic: HARM, partition: 0, to: 1 }],
 };
 
-/** Puts such characters into every text of its answers. */
-function answer(request: Request, writer: ResponseWriter): void {
+/** Responds with control characters in every string. */
+function respond(request: Request, writer: ResponseWriter): void {
   switch (request.kind) {
     case "METRICS":
       return writer.json(JSON.stringify({ id: HARM, storage_failure: HARM, version: HARM }));
@@ -50,9 +50,9 @@ function answer(request: Request, writer: ResponseWriter): void {
   }
 }
 
-/** The same, from a node whose storage works. */
+/** Responds with control characters, but reports no storage failure. */
 function respondWell(request: Request, writer: ResponseWriter): void {
-  if (request.kind !== "METRICS") return answer(request, writer);
+  if (request.kind !== "METRICS") return respond(request, writer);
   writer.json(JSON.stringify({ id: HARM, current_leader: HARM }));
 }
 
@@ -60,9 +60,9 @@ function refuse(_request: Request, writer: ResponseWriter): void {
   writer.error(`unavailable: ${HARM}`);
 }
 
-function httpResponse(request: string, respondToOne: typeof answer): Uint8Array {
+function httpResponse(request: string, respondToOne: typeof respond): Uint8Array {
   const encode = (text: string) => new TextEncoder().encode(text);
-  // Producers and consumers would retry after 503, until their time limit.
+  // Producers and consumers would retry a 503 until their timeout.
   const status = /^\S+ \S+\/(producers|offsets)/.test(request) ? 400 : 503;
   if (respondToOne === refuse) {
     return encode(
@@ -71,7 +71,7 @@ function httpResponse(request: string, respondToOne: typeof answer): Uint8Array 
   }
   const head =
     "HTTP/1.1 200 .\r\nwalrus-next-offset: 1\r\nwalrus-topic-id: id\r\nwalrus-partition-count: 1\r\n\r\n";
-  const storageFailure = respondToOne === answer ? HARM : null;
+  const storageFailure = respondToOne === respond ? HARM : null;
   const isFetch = /^GET \S+\/batches/.test(request);
   return concatBytes([
     encode(head),
@@ -81,7 +81,7 @@ function httpResponse(request: string, respondToOne: typeof answer): Uint8Array 
   ]);
 }
 
-async function serve(connection: Connection, respondToOne: typeof answer): Promise<void> {
+async function serve(connection: Connection, respondToOne: typeof respond): Promise<void> {
   const reader = new FrameReader();
   const request = new Request();
   for (let count; (count = await connection.read(reader.space())) !== null;) {
@@ -100,8 +100,8 @@ async function serve(connection: Connection, respondToOne: typeof answer): Promi
   }
 }
 
-/** Runs a command against such a node, and returns what it prints on a terminal. */
-async function said(respondToOne: typeof answer, command: string): Promise<string> {
+/** Runs a command against a malicious node, and returns its terminal output. */
+async function said(respondToOne: typeof respond, command: string): Promise<string> {
   const listener = await new RealNetwork().listen({ host: "127.0.0.1", port: 0 });
   (async () => {
     for (let connection; (connection = await listener.accept()) !== null;) {
@@ -160,9 +160,9 @@ const COMMANDS = [
   "users --json",
 ];
 
-Deno.test("walrus cli escapes control characters in a node's answers", async () => {
+Deno.test("walrus cli escapes control characters in a node's responses", async () => {
   for (const command of COMMANDS) {
-    for (const respondToOne of [answer, respondWell, refuse]) {
+    for (const respondToOne of [respond, respondWell, refuse]) {
       const text = await said(respondToOne, command);
       match(text, /logs|t/, command);
       doesNotMatch(text, HARMFUL, `${command}: ${JSON.stringify(text)}`);

@@ -90,23 +90,23 @@ function usersCommand(parts: ShellParts): Command {
 /** Returns the table of users, with one row per resource on which a user has ACLs. */
 export function usersTable(users: readonly User[]): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NOTHING);
-  const rows = users.flatMap(({ canLogIn, name, quota, rights }) => {
-    const whole = [name, canLogIn ? "yes" : "no", ...hasQuotas ? [limitsOf(quota)] : []];
-    const allowed = aclsByResource(rights);
+  const rows = users.flatMap(({ canLogIn, name, quota, acls }) => {
+    const userCells = [name, canLogIn ? "yes" : "no", ...hasQuotas ? [limitsOf(quota)] : []];
+    const allowed = aclsByResource(acls);
     return (allowed.length === 0 ? [NOTHING] : allowed).map((
       text,
       i,
-    ) => [...i === 0 ? whole : whole.map(() => ""), text]);
+    ) => [...i === 0 ? userCells : userCells.map(() => ""), text]);
   });
   const head = ["user", "can log in", ...hasQuotas ? ["quota"] : [], "ACLs"];
   return alignedTable(head, rows, { right: [] });
 }
 
 /** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
-function aclsByResource(rights: readonly AclBinding[]): string[] {
-  const placeOf = ({ name, resource }: AclBinding) => `${resource} ${name}`.trimEnd();
-  return [...Map.groupBy(rights, placeOf)].map(([place, same]) =>
-    `${same.map(({ operation }) => operation).join()} ${place}`
+function aclsByResource(acls: readonly AclBinding[]): string[] {
+  const resourceOf = ({ name, resource }: AclBinding) => `${resource} ${name}`.trimEnd();
+  return [...Map.groupBy(acls, resourceOf)].map(([label, same]) =>
+    `${same.map(({ operation }) => operation).join()} ${label}`
   );
 }
 
@@ -144,7 +144,7 @@ function addCommand(parts: ShellParts): Command {
         const password = await newPassword(name, flags, parts);
         const headers = { "if-none-match": "*" };
         await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
-        const hasAcls = known.some((user) => user.name === name && user.rights.length > 0);
+        const hasAcls = known.some((user) => user.name === name && user.acls.length > 0);
         const next = isFirst
           ? `To make it a superuser, run: ${ownerGrant(parts)} ${name} alter cluster`
           : `To grant access, run: ${parts.prefix}grant ${name} read,write topic <name>`;
@@ -172,7 +172,7 @@ async function warnOfFirstUser(
   },
 ): Promise<void> {
   if ((await client.http<Session>("GET /v1/session")).mustLogIn) return;
-  const left = aclsByResource(known.find((user) => user.name === ANONYMOUS)?.rights ?? []);
+  const left = aclsByResource(known.find((user) => user.name === ANONYMOUS)?.acls ?? []);
   const grant = `${ownerGrant(parts)} ${ANONYMOUS}`;
   parts.warn(
     `${name} will be the first user. Unauthenticated clients will then ` +
@@ -182,7 +182,7 @@ async function warnOfFirstUser(
         : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`),
   );
   const question = `Add ${name} now?`;
-  await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes: isSure });
+  await mustConfirm(parts, { question, cancelMessage: "Nothing was changed.", yes: isSure });
 }
 
 function removeCommand(parts: ShellParts): Command {
@@ -196,7 +196,7 @@ function removeCommand(parts: ShellParts): Command {
         const known = await listOf(client, "users");
         mustBeKnown(name, known);
         await client.http(`DELETE ${pathOf(name)}`);
-        warnOfLastAdministrator(known.filter((user) => user.name !== name), parts);
+        warnIfLastSuperuser(known.filter((user) => user.name !== name), parts);
         printOk(parts.output);
       })
     );
@@ -275,15 +275,15 @@ function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
       "comma-separated operations, then topic <name>, group <name>, transaction <id> or cluster",
     )
     .action((user: string, words: string[]) => {
-      const rights = mustBeAcls(words);
+      const acls = mustBeAcls(words);
       return parts.withClient(async (client) => {
         const known = await listOf(client, "users");
         if (isGrant) warnOfUnknown(user, { known, parts });
-        else mustHave(rights, mustBeKnown(user, known), parts);
-        const change = isGrant ? { add: rights } : { remove: rights };
-        await client.http(`POST ${pathOf(user)}/rights`, change);
-        if (!isGrant && rights.some(isForAll)) {
-          warnOfLastAdministrator(known.filter(({ name }) => name !== user), parts);
+        else mustHave(acls, mustBeKnown(user, known), parts);
+        const change = isGrant ? { add: acls } : { remove: acls };
+        await client.http(`POST ${pathOf(user)}/acls`, change);
+        if (!isGrant && acls.some(isForAll)) {
+          warnIfLastSuperuser(known.filter(({ name }) => name !== user), parts);
         }
         printOk(parts.output);
       });
@@ -334,8 +334,8 @@ function isForAll({ operation, resource }: AclBinding): boolean {
 }
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
-function warnOfLastAdministrator(left: readonly User[], { warn }: ShellParts): void {
-  if (left.some(({ canLogIn, rights }) => canLogIn && rights.some(isForAll))) {
+function warnIfLastSuperuser(left: readonly User[], { warn }: ShellParts): void {
+  if (left.some(({ canLogIn, acls }) => canLogIn && acls.some(isForAll))) {
     return;
   }
   warn(
@@ -345,10 +345,10 @@ function warnOfLastAdministrator(left: readonly User[], { warn }: ShellParts): v
 }
 
 /** Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed. @throws {FailureError} */
-function mustHave(rights: readonly AclBinding[], user: User, parts: ShellParts): void {
+function mustHave(acls: readonly AclBinding[], user: User, parts: ShellParts): void {
   const textOf = (right: AclBinding) => aclsByResource([right])[0]!;
-  const had = user.rights.map(textOf);
-  const missing = rights.map(textOf).filter((text) => !had.includes(text));
+  const had = user.acls.map(textOf);
+  const missing = acls.map(textOf).filter((text) => !had.includes(text));
   if (missing.length === 0) return;
   throw new FailureError(
     `${user.name} has no ACL for ${missing.join(" or ")}, so nothing was revoked. ` +
@@ -405,7 +405,7 @@ async function openFile(path: string): Promise<AsyncIterable<Uint8Array>> {
   }
 }
 
-async function firstLineOf(source: AsyncIterable<Uint8Array>, place: string): Promise<string> {
+async function firstLineOf(source: AsyncIterable<Uint8Array>, label: string): Promise<string> {
   const decoder = new TextDecoder("utf-8", { fatal: true });
   try {
     for await (const line of readLines(source, { lengthBytesMax: PASSWORD_BYTES_MAX })) {
@@ -415,10 +415,10 @@ async function firstLineOf(source: AsyncIterable<Uint8Array>, place: string): Pr
     }
   } catch (error) {
     throw new FailureError(
-      `No password found in the first line of ${place}: ${(error as Error).message}`,
+      `No password found in the first line of ${label}: ${(error as Error).message}`,
     );
   }
-  throw new FailureError(`No password found in the first line of ${place}.`);
+  throw new FailureError(`No password found in the first line of ${label}.`);
 }
 
 /** Parses a user name, or {@link ANONYMOUS}. */

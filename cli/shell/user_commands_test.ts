@@ -7,7 +7,7 @@ import { runProgram } from "../program.ts";
 
 type Cli = (...args: string[]) => Promise<[code: number, out: string, error: string]>;
 
-/** Runs commands of `walrus cli` with a node, as its owner. `password`: a file with one. */
+/** Runs `walrus cli` commands with a node's owner token. `password` is the path of a password file. */
 async function withCli(test: (cli: Cli, password: string) => Promise<void>): Promise<void> {
   const paint = painterFor(false);
   await inFolder(async (folder) => {
@@ -24,7 +24,7 @@ async function withCli(test: (cli: Cli, password: string) => Promise<void>): Pro
         paint,
         paintError: paint,
       };
-      // On a busy machine it may take long to connect.
+      // Connecting may be slow on a busy host.
       const owner = ["cli", "--wait", "60", "--addr", node.address, "--data-dir", folder];
       const code = await runProgram([...owner, ...args], { output });
       return [code, said.out, said.error];
@@ -42,62 +42,68 @@ Deno.test("walrus cli users adds, changes and removes users", async () => {
     const [code, out, error] = await cli("users", "add", "alice", "--file", password);
     strictEqual(code, 0);
     match(error, /alice will be the first user/);
-    match(out, /^OK alice has no rights yet\. .*--data-dir <path> grant alice alter cluster\n$/);
+    match(out, /^OK alice has no ACLs yet\. .*--data-dir <path> grant alice alter cluster\n$/);
     strictEqual((await userOf(cli, "alice")).canLogIn, true);
     match((await cli("users", "add", "alice", "--file", password))[2], /users password alice/);
     strictEqual((await cli("users", "password", "alice", "--file", password))[1], "OK\n");
     match((await cli("users", "password", "alcie", "--file", password))[2], /Did you mean alice/);
-    match((await cli("users", "add", "bob", "--file", "/dev/null"))[2], /no password in its first/);
+    match(
+      (await cli("users", "add", "bob", "--file", "/dev/null"))[2],
+      /No password found in the first line/,
+    );
     match((await cli("users", "ad", "bob"))[2], /Unknown command "ad". Did you mean add\?/);
-    match((await cli("users", "remove", "bob"))[2], /There is no user bob/);
+    match((await cli("users", "remove", "bob"))[2], /Unknown user bob/);
     match((await cli("users", "remove", "alice"))[2], /the last/);
     await cli("users", "add", "bob", "--file", password);
     strictEqual((await cli("users", "remove", "alice"))[1], "OK\n");
   });
 });
 
-Deno.test("walrus cli users add says what the first user means for everybody else", async () => {
+Deno.test("walrus cli users add warns that the first user enables authentication", async () => {
   await withCli(async (cli, password) => {
     const [, , nothing] = await cli("users", "add", "alice", "--file", password);
-    match(nothing, /alice will be the first user.* may do nothing\. .*grant anonymous read,write/);
+    match(
+      nothing,
+      /alice will be the first user.* denied all access\. .*grant anonymous read,write/,
+    );
     const [, out, error] = await cli("users", "add", "bob", "--file", password);
-    match(out, /^OK bob has no rights yet\. .*grant bob read,write topic <name>\n$/);
+    match(out, /^OK bob has no ACLs yet\. .*grant bob read,write topic <name>\n$/);
     strictEqual(error, "");
   });
   await withCli(async (cli, password) => {
     await cli("grant", "anonymous", "read,write", "topic", "*");
     const [, , some] = await cli("users", "add", "alice", "--file", password);
-    match(some, /only what anonymous may: read,write topic \*\n$/);
+    match(some, /limited to the ACLs of anonymous: read,write topic \*\n$/);
   });
 });
 
-Deno.test("walrus cli grant and revoke change rights, and notice typing errors", async () => {
+Deno.test("walrus cli grant and revoke change ACLs, and detect typos", async () => {
   await withCli(async (cli) => {
     const [code, , warning] = await cli("grant", "alice", "read,write", "topic", "logs*");
     strictEqual(code, 0);
-    match(warning, /There is no user alice yet/);
+    match(warning, /User alice doesn't exist yet/);
     strictEqual((await cli("grant", "alice", "alter", "cluster"))[2], "");
     deepStrictEqual((await cli("users"))[1].split("\n"), [
-      "user   can log in  rights",
+      "user   can log in  ACLs",
       "alice  no          read,write topic logs*",
       "                   alter cluster",
       "",
     ]);
-    strictEqual(JSON.parse((await cli("users", "--json"))[1]).users[0].rights.length, 3);
+    strictEqual(JSON.parse((await cli("users", "--json"))[1]).users[0].acls.length, 3);
     match(
       (await cli("revoke", "alice", "write", "topic", "logs"))[2],
-      /no right to write topic logs/,
+      /no ACL for write topic logs/,
     );
     strictEqual((await cli("revoke", "alice", "write", "topic", "logs*"))[1], "OK\n");
-    strictEqual((await userOf(cli, "alice")).rights.length, 2);
+    strictEqual((await userOf(cli, "alice")).acls.length, 2);
     strictEqual((await cli("revoke", "alice", "read", "topic", "logs*"))[1], "OK\n");
     strictEqual((await cli("revoke", "alice", "alter", "cluster"))[1], "OK\n", "nothing is left");
     const wrong: [string[], RegExp][] = [
       [["alice", "raed", "topic", "logs"], /Did you mean read\?/],
       [["alice", "read", "topics", "logs"], /Did you mean topic\?/],
-      [["alice", "read", "topic"], /needs one name/],
-      [["alice", "read", "topic", "a.ts", "b.ts"], /put it in quotes/],
-      [["alice", "alter", "cluster", "x"], /the cluster has no name/i],
+      [["alice", "read", "topic"], /requires a name/],
+      [["alice", "read", "topic", "a.ts", "b.ts"], /quote the pattern/],
+      [["alice", "alter", "cluster", "x"], /cluster resource takes no name/],
     ];
     for (const [words, why] of wrong) {
       const [code, , error] = await cli("grant", ...words);
@@ -107,20 +113,20 @@ Deno.test("walrus cli grant and revoke change rights, and notice typing errors",
   });
 });
 
-Deno.test("walrus cli warns when the last administrator goes", async () => {
+Deno.test("walrus cli warns when the last superuser is removed", async () => {
   await withCli(async (cli, password) => {
     for (const name of ["carol", "dave"]) {
       await cli("users", "add", name, "--file", password);
       await cli("grant", name, "alter", "cluster");
     }
     strictEqual((await cli("revoke", "dave", "alter", "cluster"))[2], "");
-    match((await cli("users", "remove", "carol"))[2], /No administrator is left.*--data-dir/);
+    match((await cli("users", "remove", "carol"))[2], /No superuser remains.*--data-dir/);
     await cli("grant", "dave", "alter", "cluster");
-    match((await cli("revoke", "dave", "alter", "cluster"))[2], /No administrator is left/);
+    match((await cli("revoke", "dave", "alter", "cluster"))[2], /No superuser remains/);
   });
 });
 
-Deno.test("walrus cli users quota changes the limits that are named", async () => {
+Deno.test("walrus cli users quota changes only the specified quotas", async () => {
   await withCli(async (cli, password) => {
     await cli("users", "add", "alice", "--file", password);
     strictEqual((await cli("users", "quota", "alice"))[0], 2);

@@ -1,13 +1,13 @@
 import { rejects, strictEqual } from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../../tests/helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import type { Output } from "../common/mod.ts";
 import { watchCluster } from "./watch.ts";
 
-Deno.test("watchCluster() ends when nobody reads its output any more", async () => {
+Deno.test("watchCluster() stops when its output pipe is closed", async () => {
   await using node = await startTestNode();
-  await using client = await WalrusClient.connect(node.address, PATIENT);
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   const complaints: string[] = [];
   let lines = 0;
   const output: Output = {

@@ -7,7 +7,7 @@ function words(line: string): string[] {
   return split.ok ? split.words : [split.problem];
 }
 
-Deno.test("splitWords() splits at white space and keeps what is quoted", () => {
+Deno.test("splitWords() splits at white space, except inside quotes", () => {
   deepStrictEqual(words("  put  logs hello "), ["put", "logs", "hello"]);
   deepStrictEqual(words(`put logs "two words"`), ["put", "logs", "two words"]);
   deepStrictEqual(words(`put logs 'it is "so"'`), ["put", "logs", 'it is "so"']);
@@ -20,8 +20,8 @@ Deno.test("splitWords() reads escapes within double quotes only", () => {
   deepStrictEqual(words(`"a\\n\\t\\"\\\\" 'b\\n' c\\n`), ['a\n\t"\\', "b\\n", "c\\n"]);
 });
 
-Deno.test("splitWords() reports an open quote", () => {
-  strictEqual(words(`put "x`)[0], "The quote at column 5 is not closed.");
+Deno.test("splitWords() reports an unterminated quote", () => {
+  strictEqual(words(`put "x`)[0], "Unterminated quote at column 5.");
 });
 
 Deno.test("splitWords() returns quoted words unchanged", () => {

@@ -15,7 +15,7 @@ function header(length: number): Uint8Array {
   return bytes;
 }
 
-/** Passes `chunk` to the reader like a socket: as much as fits each time, then reads the frames. */
+/** Feeds `chunk` to the reader as a socket would: fills the free space, reads the frames, and repeats. */
 function feed(
   reader: FrameReader,
   chunk: Uint8Array,
@@ -63,7 +63,7 @@ Deno.test("FrameReader returns frames that arrive byte by byte", () => {
   }
 });
 
-Deno.test("FrameReader returns frames longer than its buffer, also with push()", () => {
+Deno.test("FrameReader returns frames larger than its buffer, including through push()", () => {
   const contents = [100_000, 3, 300_000, 0, 70_000].map((length, i) =>
     new Uint8Array(length).fill(i + 1)
   );
@@ -81,7 +81,7 @@ Deno.test("FrameReader returns frames longer than its buffer, also with push()",
   deepStrictEqual(pushed, contents);
 });
 
-Deno.test("FrameReader accepts the longest frame, and refuses one byte more", () => {
+Deno.test("FrameReader accepts a frame of the maximum size, and rejects one byte more", () => {
   const reader = new FrameReader({ maxFrameBytes: 10 });
   reader.push(framed([new Uint8Array(10)]));
   strictEqual(reader.next(), "frame");
@@ -98,7 +98,7 @@ Deno.test("FrameReader reads lengths as unsigned", () => {
   strictEqual(reader.announcedBytes, 0xffffffff);
 });
 
-Deno.test("FrameReader doesn't allocate memory for a length that is only announced", () => {
+Deno.test("FrameReader doesn't allocate memory based on the length prefix alone", () => {
   const reader = new FrameReader();
   reader.push(header(16 * 1024 * 1024));
   strictEqual(reader.next(), "more");
@@ -116,7 +116,7 @@ Deno.test("FrameReader replaces a large buffer when it is empty", () => {
   ok(reader.bytes.length <= 4096);
 });
 
-Deno.test("FrameReader grows with the bytes that arrive, and keeps its buffer if it may", () => {
+Deno.test("FrameReader grows its buffer as bytes arrive, and retains it if allowed", () => {
   const frame = framed([new Uint8Array(72_600)]);
   const reader = new FrameReader({ retainBytes: 256 * 1024 });
   const reads: number[] = [];
@@ -132,11 +132,11 @@ Deno.test("FrameReader grows with the bytes that arrive, and keeps its buffer if
     strictEqual(reader.next(), "frame");
     reads.push(count);
   }
-  // The first frame takes reads of 4 KiB, 32 KiB and the rest. The others take one read.
+  // The first frame needs reads of 4 KiB, 32 KiB and the remainder. The others need one read.
   deepStrictEqual(reads, [3, 1, 1]);
 });
 
-Deno.test("FrameReader reads five long frames at once, if it may keep such a buffer", () => {
+Deno.test("FrameReader reads five large frames in one read, if it may retain a large buffer", () => {
   const stream = framed(Array(100).fill(new Uint8Array(65_600)));
   const longestRead = (retainBytes: number) => {
     const reader = new FrameReader({ retainBytes });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { murmur2, partitionOfKey } from "./key_partition.ts";
 
-Deno.test("partitionOfKey() chooses the partition that Kafka's producers choose", () => {
-  // The values of Kafka's own tests.
+Deno.test("partitionOfKey() matches Kafka's default partitioner", () => {
+  // Test vectors from Kafka's own tests.
   const hashes = {
     "21": -973932308,
     foobar: -790332482,

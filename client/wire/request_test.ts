@@ -12,7 +12,7 @@ const decoder = new TextDecoder();
 /** Returns a parsed request as plain values. */
 function parse(content: string | Uint8Array) {
   const bytes = typeof content === "string" ? encoder.encode(content) : content;
-  // Put other bytes around the request: the parser must stay within its range.
+  // Pad the request with other bytes, to check that the parser stays within its range.
   const around = new Uint8Array(bytes.length + 20).fill(0x20);
   around.set(bytes, 10);
   const request = new Request();
@@ -70,7 +70,7 @@ Deno.test("parseRequest() parses a topic's settings", () => {
   match(parse("METRICS all").error, /METRICS takes no argument/);
 });
 
-Deno.test("parseRequest() takes all bytes after the topic's space as payload", () => {
+Deno.test("parseRequest() treats all bytes after the space that follows the topic as payload", () => {
   const payloadOf = (text: string) => decoder.decode(parse(text).payload);
   strictEqual(payloadOf("PUT t hello world"), "hello world");
   strictEqual(payloadOf("PUT t  two"), " two");
@@ -80,7 +80,7 @@ Deno.test("parseRequest() takes all bytes after the topic's space as payload", (
   deepStrictEqual([empty.kind, empty.payload.length], ["PUT", 0]);
 });
 
-Deno.test("parseRequest() explains what is wrong and what would be right", () => {
+Deno.test("parseRequest() reports the error and the expected syntax", () => {
   const cases: [string, RegExp][] = [
     ["", /empty request/],
     ["HELLO t", /unknown command "HELLO".*REGISTER, PUT, GET, STATE, METRICS/],
@@ -93,11 +93,11 @@ Deno.test("parseRequest() explains what is wrong and what would be right", () =>
     ["PUT", /missing topic: PUT <topic> <payload>/],
     ["PUT ", /missing topic/],
     ["PUT t", /missing payload/],
-    ["PUT t\tx", /bad topic name "t\\tx"/],
-    ["PUT ü x", /bad topic name "ü x"/],
-    ["PUT  t x", /bad topic name " t x".*one space/],
-    ["GET a/b", /bad topic name "a\/b"/],
-    ["GET a b", /GET takes a topic and nothing more/],
+    ["PUT t\tx", /invalid topic name "t\\tx"/],
+    ["PUT ü x", /invalid topic name "ü x"/],
+    ["PUT  t x", /invalid topic name " t x".*one space/],
+    ["GET a/b", /invalid topic name "a\/b"/],
+    ["GET a b", /GET takes only a topic/],
     ["METRICS now", /METRICS takes no argument/],
     [`GET ${"a".repeat(256)}`, /256 bytes is too long/],
     [`PUT ${"a".repeat(256)} x`, /256 bytes is too long/],
@@ -110,12 +110,12 @@ Deno.test("parseRequest() explains what is wrong and what would be right", () =>
   strictEqual(parse(`GET ${"a".repeat(255)}`).kind, "GET");
 });
 
-Deno.test("parseRequest() reads no long list of arguments", () => {
+Deno.test("parseRequest() rejects an overlong argument list", () => {
   const { error } = parse(`REGISTER logs${" rf=1".repeat(20_000)}`);
-  match(error, /^arguments of \d+ bytes, the limit is \d+: REGISTER </);
+  match(error, /^arguments of \d+ bytes are too large, the limit is \d+: REGISTER </);
 });
 
-Deno.test("parseRequest() quotes only the start of a wrong request, and escapes control characters", () => {
+Deno.test("parseRequest() quotes only the start of an invalid request, and escapes control characters", () => {
   const got = parse(`\u001b[2J\u009b${"x".repeat(1000)}`);
   ok(got.error.length < 350);
   ok(!/\p{Cc}/u.test(got.error), got.error);
@@ -168,7 +168,7 @@ Deno.test("RequestWriter writes the bytes of a PUT", () => {
   deepStrictEqual(writer.bytes, Uint8Array.from([11, 0, 0, 0, ...encoder.encode("PUT logs hi")]));
 });
 
-Deno.test("parseRequest() takes a partition in place of a topic, except for REGISTER", () => {
+Deno.test("parseRequest() accepts a partition in place of a topic, except for REGISTER", () => {
   for (const command of ["GET", "STATE"]) {
     for (const name of ["t/0", "t/7", "t/12345"]) {
       deepStrictEqual([parse(`${command} ${name}`).topic, parse(`${command} ${name}\n`).kind], [
@@ -180,12 +180,12 @@ Deno.test("parseRequest() takes a partition in place of a topic, except for REGI
   const put = parse("PUT t/3 4/5");
   deepStrictEqual([put.topic, decoder.decode(put.payload)], ["t/3", "4/5"]);
   for (const name of ["t/", "t/03", "t/x", "t/123456", "t/1/2", "t/-1", "/3"]) {
-    match(parse(`GET ${name}`).error, /^bad topic name/, name);
-    match(parse(`PUT ${name} x`).error, /^bad topic name/, name);
+    match(parse(`GET ${name}`).error, /^invalid topic name/, name);
+    match(parse(`PUT ${name} x`).error, /^invalid topic name/, name);
     strictEqual(splitPartition(name), null);
   }
   for (const command of ["REGISTER"]) {
-    match(parse(`${command} t/3`).error, /^bad topic name "t\/3"/);
+    match(parse(`${command} t/3`).error, /^invalid topic name "t\/3"/);
   }
   deepStrictEqual(splitPartition("t/12"), { topic: "t", partition: 12 });
   deepStrictEqual(splitPartition("t"), { topic: "t", partition: null });

@@ -36,7 +36,7 @@ Deno.test("TopicNames.intern() returns the right name after the cache was cleare
   }
 });
 
-Deno.test("TopicNames keeps each name once", () => {
+Deno.test("TopicNames stores each name once", () => {
   const names = new TopicNames();
   for (let round = 0; round < 100; round++) {
     for (let i = 0; i < 50; i++) {

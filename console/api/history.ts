@@ -1,22 +1,22 @@
 /**
- * What numbers were before. The console remembers while it is open. What was before that, nodes tell for themselves.
+ * Time series that the console samples while it is open. Nodes provide the samples from before it was opened.
  *
  * @module
  */
 
 import { createContext } from "preact";
 
-/** Values that are kept for each name: ten minutes, if they are read every five seconds. */
+/** Maximum number of recent samples per series: ten minutes at a five-second interval. */
 const VALUES_MAX = 120;
-/** Older ones are kept in larger steps, for an hour in all. */
+/** Interval to which older samples are downsampled. They cover one hour. */
 const OLDER_STEP_MS = 30_000;
 const OLDER_MAX = 120;
-/** Names that are kept. The one that was read least recently is forgotten. */
+/** Maximum number of series. The least recently updated series is evicted. */
 const NAMES_MAX = 2000;
-/** Time over which rates are measured, so that they don't jump. */
+/** Window over which rates are averaged. */
 const RATE_MS = 20_000;
 
-/** A value at a time. */
+/** A timestamped value. */
 export interface Sample {
   readonly atMs: number;
   readonly value: number;
@@ -27,11 +27,11 @@ interface Samples {
   readonly recent: Sample[];
 }
 
-/** See above. Names say what it is: `topic logs`. */
+/** Stores time series by name, such as `topic logs`. Pages add samples, and charts read them. */
 export class History {
   readonly #samples: Map<string, Samples> = new Map();
 
-  /** Remembers a value, if there is one. */
+  /** Records a sample. Ignores `null`. */
   add(name: string, value: number | null, atMs = Date.now()): void {
     if (value === null) return;
     const samples = this.#samples.get(name) ?? { older: [], recent: [] };
@@ -47,13 +47,13 @@ export class History {
     if (this.#samples.size > NAMES_MAX) this.#samples.delete(this.#samples.keys().next().value!);
   }
 
-  /** The values, the oldest first. */
+  /** Returns the samples of a series, oldest first. */
   samplesOf(name: string): readonly Sample[] {
     const { older, recent } = this.#samples.get(name) ?? { older: [], recent: [] };
     return older.length === 0 ? recent : [...older, ...recent];
   }
 
-  /** How fast a counter grows, per second; `null`: it was not looked at twice, or has begun anew. */
+  /** Returns a counter's rate per second, or `null` if it has fewer than two samples or was reset. */
   rateOf(name: string): number | null {
     const samples = this.samplesOf(name);
     const last = samples.at(-1);
@@ -62,7 +62,7 @@ export class History {
     return first === last ? null : rateBetween(first, last);
   }
 
-  /** The rates between all values of a counter. */
+  /** Returns a counter's rates between consecutive samples. */
   ratesOf(name: string): readonly Sample[] {
     const samples = this.samplesOf(name);
     return samples.slice(1).flatMap((sample, index) => {
@@ -77,5 +77,5 @@ function rateBetween(first: Sample, last: Sample): number | null {
   return last.value < first.value || seconds <= 0 ? null : (last.value - first.value) / seconds;
 }
 
-/** The one history of the page. */
+/** The history that all pages share. */
 export const HistoryContext = createContext(new History());

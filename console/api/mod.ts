@@ -1,6 +1,6 @@
 /**
- * How the console talks to a node: requests, values that are kept up to date, and what they were before. Uses only `/v1`,
- * whose types the node defines (server/protocols/http/api.ts).
+ * The console's API client: requests, polling, pagination and time series. It uses only the `/v1` routes, whose types
+ * are defined in server/protocols/http/api.ts.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A long list, which the API gives in pages: more are read as one scrolls down, and only those that one sees are kept up to
- * date. Lists that are sorted by something else than the name are read as a whole.
+ * Paginated lists. Pages load as the user scrolls, and only visible pages are refreshed. The API sorts by name, so any
+ * other sort order loads all pages.
  *
  * @module
  */
@@ -10,44 +10,44 @@ import { usePolling } from "./polling.ts";
 import { apiPath, asRequestError, request, type RequestError } from "./request.ts";
 
 const PAGE_ITEMS = 100;
-/** The API's largest page. */
+/** Maximum page size of the API. */
 const PAGE_ITEMS_MAX = 1000;
 const REFRESH_MS = 5000;
 
-/** What all pages of lists have. */
+/** Fields common to all paginated responses. */
 export interface ListPage {
   readonly total: number;
   readonly next: string | null;
 }
 
-/** Which list it is. */
+/** Describes a list endpoint. */
 export interface ListSource<Page extends ListPage, Item> {
-  /** The last part of its path: `topics`. */
+  /** Last segment of the endpoint's path, such as `topics`. */
   readonly path: string;
   readonly itemsOf: (page: Page) => readonly Item[];
-  /** Called for each item whenever it was read. */
+  /** Called for each item every time it is loaded. */
   readonly onRead: (item: Item) => void;
-  /** What else than the name one can sort by, the largest first. */
+  /** Sort keys other than the name. They sort in descending order. */
   readonly orders?: Readonly<Record<string, (item: Item) => number>>;
 }
 
-/** What one wants to see of a list. */
+/** The filter and sort order of a list. */
 export interface ListSelection {
-  /** A part of the names. "": all of them. */
+  /** Substring that names must contain. An empty string matches all names. */
   readonly search: string;
-  /** One of {@link ListSource.orders}; otherwise by name. */
+  /** A key of {@link ListSource.orders}. Any other value sorts by name. */
   readonly sort: string;
 }
 
-/** See above. */
+/** Holds the loaded pages of one list. {@link usePagedList} creates and refreshes it. */
 export class PagedList<Page extends ListPage, Item> {
   items: readonly Item[] = [];
-  /** Number of all items that fit the search; `null`: not known yet. */
+  /** Number of items that match the search, or `null` until the first page is loaded. */
   total: number | null = null;
   error: RequestError | null = null;
   readonly #source: ListSource<Page, Item>;
   readonly #search: string;
-  /** `null`: the API's, by name. */
+  /** Sort key, or `null` for the API's order (by name). */
   readonly #order: ((item: Item) => number) | null;
   readonly #onChange: () => void;
   readonly #pages: Page[] = [];
@@ -65,7 +65,7 @@ export class PagedList<Page extends ListPage, Item> {
     this.#onChange = onChange;
   }
 
-  /** Says which items one sees. */
+  /** Sets the range of visible items. */
   show(from: number, to: number): void {
     this.#shown = { from, to };
   }
@@ -74,20 +74,20 @@ export class PagedList<Page extends ListPage, Item> {
   async more(): Promise<void> {
     const after = this.#pages.at(-1)?.next;
     if (this.#isLoading || this.#order !== null || after === undefined || after === null) return;
-    // The next refresh tries again, but not at once.
+    // After an error, leave the retry to the next refresh.
     if (this.error !== null) return;
     this.#isLoading = true;
     await this.#read(this.#pages.length, after).catch(() => {});
     this.#isLoading = false;
   }
 
-  /** Reads the pages again that one sees. @throws {RequestError} */
+  /** Reloads the visible pages. @throws {RequestError} */
   async refresh(signal: AbortSignal): Promise<void> {
     if (this.#order !== null) return await this.#readAll(signal);
     const first = Math.floor(this.#shown.from / PAGE_ITEMS);
     const last = Math.floor(Math.max(0, this.#shown.to - 1) / PAGE_ITEMS);
     for (let index = first; index <= last; index++) {
-      // Where the page before ends now. Names may have come or gone, and would be missing here, or twice.
+      // Use the previous page's current cursor. A stale one would skip or repeat items after an insertion or deletion.
       const after = index === 0 ? undefined : this.#pages[index - 1]?.next ?? null;
       if (after === null) break;
       await this.#read(index, after, signal);
@@ -131,7 +131,7 @@ export class PagedList<Page extends ListPage, Item> {
   }
 }
 
-/** The selected items, kept up to date. `source` must stay the same. */
+/** Returns the list for a selection, and refreshes it periodically. `source` must keep its identity across renders. */
 export function usePagedList<Page extends ListPage, Item>(
   source: ListSource<Page, Item>,
   { search, sort }: ListSelection,

@@ -40,7 +40,7 @@ Deno.test("PagedList sorts all items, not only those of the first page", async (
   }
 });
 
-Deno.test("PagedList shows each item once, also after others have come and gone", async () => {
+Deno.test("PagedList shows each item once, even after insertions and deletions", async () => {
   let names = Array.from({ length: 250 }, (_, index) => `topic ${index + 1000}`);
   const { fetch } = globalThis;
   globalThis.fetch = (path) => {

@@ -1,5 +1,5 @@
 /**
- * Values that are read again and again, as long as someone looks at them.
+ * Hooks that poll the API while the browser tab is visible.
  *
  * @module
  */
@@ -8,23 +8,23 @@ import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { Backoff } from "../../world/backoff.ts";
 import { asRequestError, request, type RequestError } from "./request.ts";
 
-/** Between requests that fail. */
+/** Backoff after failed requests. */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10_000 });
 
-/** A value that is kept up to date. */
+/** The latest result of a polled request. */
 export interface Polled<T> {
-  /** `null`: it has not arrived yet, or there is none. */
+  /** `null` before the first response, or if there is no value. */
   readonly value: T | null;
-  /** Why the latest request failed. The value may be an older one then. */
+  /** Error of the latest request. If it is set, `value` may be stale. */
   readonly error: RequestError | null;
-  /** Reads it again now. */
+  /** Polls immediately. */
   refresh(): void;
 }
 
 /**
- * Reads `path` at once, and again every `everyMs` while the tab is visible.
+ * Requests `path` immediately, and then every `everyMs` while the tab is visible.
  *
- * @param path `null`: nothing is read.
+ * @param path `null` disables polling.
  */
 export function usePolled<T>(path: string | null, everyMs: number): Polled<T> {
   const [state, setState] = useState<Omit<Polled<T>, "refresh"> & { path: string | null }>({
@@ -48,14 +48,14 @@ export function usePolled<T>(path: string | null, everyMs: number): Polled<T> {
       throw error;
     }
   }, { everyMs, key: path });
-  // Until the first response, an earlier path's value would be shown under the new one's name.
+  // After the path changes, don't return the previous path's value.
   const { error, value } = state.path === path ? state : { error: null, value: null };
   return { error, value, refresh };
 }
 
 /**
- * Calls `read` at once and every `everyMs` while the tab is visible, and less often while it fails. Begins anew when `key`
- * changes. Returns a function that calls it now.
+ * Calls `read` immediately, and then every `everyMs` while the tab is visible, with backoff after failures. Restarts
+ * when `key` changes. Returns a function that triggers an immediate call.
  */
 export function usePolling(
   read: (signal: AbortSignal) => Promise<void>,

@@ -1,22 +1,22 @@
 /**
- * One request to the HTTP API.
+ * Sends requests to the HTTP API.
  *
  * @module
  */
 
-/** A request has failed. The message is for people. */
+/** A failed request. The message is suitable for display. */
 export class RequestError extends Error {
   override readonly name = "RequestError";
   /**
-   * @param status The HTTP status; 0: the node didn't answer.
-   * @param code The API's stable name for the error, or `unreachable`.
+   * @param status The HTTP status, or 0 if the node did not respond.
+   * @param code The API's stable error code, or `unreachable`.
    */
   constructor(readonly status: number, readonly code: string, message: string) {
     super(message);
   }
 }
 
-/** What a request may have. */
+/** Options of {@link request}. */
 export interface RequestOptions {
   method?: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Sent as JSON. */
@@ -25,12 +25,12 @@ export interface RequestOptions {
   signal?: AbortSignal;
 }
 
-/** Values of a query. Those that are `undefined` are left out, lists are repeated. */
+/** Query parameters. `undefined` values are omitted, and an array repeats its parameter. */
 export type Query = Record<string, string | number | readonly string[] | undefined>;
 
 /**
- * Returns a path with its parts escaped: `apiPath(["topics", name], { limit: 10 })`. It is relative to the page: a proxy may
- * have put the console below a path.
+ * Builds an API path with escaped segments: `apiPath(["topics", name], { limit: 10 })`. The path is relative to the
+ * page, because a proxy may serve the console under a path prefix.
  */
 export function apiPath(parts: readonly string[], query: Query = {}): string {
   const search = new URLSearchParams();
@@ -42,7 +42,7 @@ export function apiPath(parts: readonly string[], query: Query = {}): string {
   return `v1/${parts.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
 }
 
-/** Sends a request and returns the JSON of its response. @throws {RequestError} */
+/** Sends a request and returns the parsed JSON response. @throws {RequestError} */
 export async function request<T>(path: string, options: RequestOptions = {}): Promise<T> {
   const { body, headers, method = "GET", signal } = options;
   let response: Response;
@@ -57,7 +57,7 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
     text = await response.text();
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new RequestError(0, "unreachable", "This node doesn't answer.");
+    throw new RequestError(0, "unreachable", "This node is not responding.");
   }
   const json = parseJson(text);
   if (response.ok) return json as T;
@@ -65,7 +65,7 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
   throw new RequestError(
     response.status,
     code ?? "unknown",
-    detail ?? `The node answered with status ${response.status}.`,
+    detail ?? `The node responded with status ${response.status}.`,
   );
 }
 
@@ -77,7 +77,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** Turns whatever was thrown into an error that can be shown. */
+/** Converts any thrown value to a {@link RequestError}. */
 export function asRequestError(error: unknown): RequestError {
   if (error instanceof RequestError) return error;
   return new RequestError(0, "unknown", error instanceof Error ? error.message : `${error}`);

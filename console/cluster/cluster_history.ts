@@ -1,5 +1,5 @@
 /**
- * Remembers how the nodes were, for the charts.
+ * Records per-node time series for the charts.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { useContext, useRef } from "preact/hooks";
 import { type Cluster, type History, HistoryContext, type Node } from "../api/mod.ts";
 import type { Line } from "../ui/mod.ts";
 
-/** Adds each new look at the cluster to the history. Not in an effect: the charts are drawn with it at once. */
+/** Records each new cluster snapshot. It runs during rendering, not in an effect, so the same render charts it. */
 export function useClusterHistory(cluster: Cluster | null): void {
   const history = useContext(HistoryContext);
   const last = useRef<Cluster | null>(null);
@@ -23,7 +23,7 @@ export function useClusterHistory(cluster: Cluster | null): void {
   }
 }
 
-/** What the node remembers from before the console was opened. */
+/** Backfills the history with the node's own samples of the last hour. */
 function addLastHour(history: History, id: number, lastHour: Node["lastHour"]): void {
   const nowMs = Date.now();
   for (const [index, secondsAgo] of lastHour?.secondsAgo.entries() ?? []) {
@@ -34,7 +34,7 @@ function addLastHour(history: History, id: number, lastHour: Node["lastHour"]): 
   }
 }
 
-/** One line for each node. `rates`: of counters, per second. */
+/** Returns one chart line per node. With `as: "rates"`, counters are converted to rates per second. */
 export function nodeLines(
   history: History,
   nodes: readonly Node[],
@@ -50,10 +50,10 @@ export function nodeLines(
   });
 }
 
-/** Colours that the style sheet has for nodes. */
+/** Number of node colours in the style sheet. */
 const NODE_COLOURS = 8;
 
-/** The custom property with a node's colour. */
+/** Returns the CSS custom property that holds a node's colour. */
 export function nodeColour(id: number): string {
   return `--node-${(id + NODE_COLOURS - 1) % NODE_COLOURS + 1}`;
 }

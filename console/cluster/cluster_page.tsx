@@ -1,5 +1,5 @@
 /**
- * The page of the cluster.
+ * The cluster overview page.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import { nodeLines } from "./cluster_history.ts";
 import { Nodes } from "./nodes.tsx";
 import { SegmentMap } from "./segment_map.tsx";
 
-/** See above. */
+/** Shows the cluster's problems, backup status, nodes, charts and segment map. */
 export function ClusterPage({ cluster }: { cluster: Polled<Cluster> }): JSX.Element {
   return (
     <ItemPage name="Cluster" polled={cluster} summary={summaryOf}>
@@ -82,11 +82,11 @@ function Problems({ problems }: { problems: readonly ClusterProblem[] }): JSX.El
   if (problems.length === 0) {
     return (
       <p class="all-well">
-        <Icon name="check" />All is well.
+        <Icon name="check" />No problems found.
       </p>
     );
   }
-  // One dead node is a problem of many partitions.
+  // Group similar problems, because one failed node affects many partitions.
   const alike = Map.groupBy(problems, ({ advice, severity }) => `${severity} ${advice}`);
   return (
     <ul class="problems">
@@ -98,7 +98,7 @@ function Problems({ problems }: { problems: readonly ClusterProblem[] }): JSX.El
             <p>{first!.advice}</p>
             {others.length > 0 && (
               <details>
-                <summary>{count(others.length)} more like this</summary>
+                <summary>{count(others.length)} similar</summary>
                 <ul>{others.map((other) => <li key={other.text}>{problemText(other)}</li>)}</ul>
               </details>
             )}

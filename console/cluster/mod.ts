@@ -1,6 +1,5 @@
 /**
- * An overview of the cluster: what is wrong and what to do about it, how the nodes are, who leads which segment, and how
- * much goes on.
+ * The cluster overview: problems with recommended actions, node status, segment leadership and throughput.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Who leads and who holds the newest segments. Each partition has a lane for each node, and time goes to the right: where
- * leadership rotates, it looks like stairs.
+ * A map of the leaders and replicas of recent segments. Each partition has one lane per node, and time runs from left
+ * to right, so rotating leadership appears as a staircase.
  *
  * @module
  */
@@ -13,27 +13,27 @@ import { NodeMark } from "./nodes.tsx";
 
 const LANE_HEIGHT_PX = 9;
 const CELL_HEIGHT_PX = 7;
-/** A young topic has few segments. They should not look like long ones. */
+/** Minimum number of columns, so that the few segments of a new topic are not stretched. */
 const COLUMNS_MIN = 16;
-/** Share of a column that its cells fill. */
+/** Fraction of a column's width that its cells fill. */
 const CELL_SHARE = 0.9;
 
 type Partition = Cluster["segments"][number];
 
-/** See above. */
+/** Shows the segment map. Renders nothing if there are no partitions. */
 export function SegmentMap(
   { nodes, partitions }: { nodes: readonly Node[]; partitions: readonly Partition[] },
 ): JSX.Element | null {
   if (partitions.length === 0) return null;
-  // Those that rotate most are first, and rows don't change places all the time.
+  // Partitions with the most rollovers come first. This order is stable between refreshes.
   const sorted = [...partitions].sort((a, b) => newestOf(b) - newestOf(a));
   const columns = Math.max(COLUMNS_MIN, ...partitions.map(({ segments }) => segments.length));
   return (
     <section class="segment-map" aria-label="Segments">
       <header>
-        <h2>Who leads the newest segments</h2>
+        <h2>Leaders of recent segments</h2>
         {nodes.map(({ id }) => <NodeMark key={id} id={id} />)}
-        <span class="quiet">Solid: leads. Pale: holds a replica. On the right is now.</span>
+        <span class="quiet">Solid: leader. Pale: follower. Newest on the right.</span>
       </header>
       <ul>
         {sorted.map((partition) => (
@@ -106,7 +106,7 @@ function titleOf(
   return [
     `Segment ${number}, ${state}`,
     replicas.length === 0
-      ? `led by node ${leader}, now on no disk`
+      ? `led by node ${leader}, no local replicas`
       : `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${
         replicas.join(", ")
       }`,

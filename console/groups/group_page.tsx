@@ -1,5 +1,5 @@
 /**
- * One group: how far it has read in each partition, and who reads.
+ * The page of one consumer group.
  *
  * @module
  */
@@ -30,7 +30,7 @@ import { ResetDialog } from "./reset_dialog.tsx";
 
 const REFRESH_MS = 3000;
 
-/** See above. */
+/** Shows a group's lag, committed offsets and members. */
 export function GroupPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<GroupDetails>(apiPath(["groups", name]), REFRESH_MS);
   const history = useContext(HistoryContext);
@@ -57,7 +57,7 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
       {(group) => (
         <div class="scroll group">
           <Chart
-            label="Lag: messages that the group has not read yet"
+            label="Consumer lag (messages)"
             format={shortCount}
             lines={[{
               label: "Lag",
@@ -65,18 +65,18 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
               samples: history.samplesOf(`lag ${name}`),
             }]}
           />
-          <Table columns={positionColumns(group)} rows={group.positions} />
+          <Table columns={offsetColumns(group)} rows={group.offsets} />
           {group.memberCount > 0 && <h2>Members</h2>}
           {group.memberCount > 0 && <Table columns={MEMBER_COLUMNS} rows={group.members} />}
           {dialog === "reset" && <ResetDialog group={group} onClose={close} />}
           {dialog === "delete" && (
             <DeleteDialog
               path={["groups", name]}
-              title={`Delete the group ${name}?`}
-              action="Delete the group"
+              title={`Delete group ${name}?`}
+              action="Delete group"
               onClose={close}
             >
-              <p>Its position in all topics is forgotten. The messages stay.</p>
+              <p>This deletes its committed offsets for all topics. Messages are not affected.</p>
             </DeleteDialog>
           )}
         </div>
@@ -85,8 +85,8 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
   );
 }
 
-function positionColumns({ members, positions }: GroupDetails): Column<GroupOffset>[] {
-  const lagMax = Math.max(1, ...positions.map(({ lag }) => lag ?? 0));
+function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[] {
+  const lagMax = Math.max(1, ...offsets.map(({ lag }) => lag ?? 0));
   const clients = new Map(members.map(({ client, id }) => [id, client]));
   const now = new Date();
   const since = (time: string | null) => time === null ? "" : ago(new Date(time), now);
@@ -95,14 +95,14 @@ function positionColumns({ members, positions }: GroupDetails): Column<GroupOffs
   return [
     ["Topic", (position) => <a href={linkOf(position)}>{position.topic}</a>],
     ["Partition", ({ partition }) => partition, "number"],
-    ["Next to read", ({ committed }) => count(committed), "number"],
-    ["End", ({ end }) => count(end), "number"],
+    ["Committed offset", ({ committed }) => count(committed), "number"],
+    ["End offset", ({ end }) => count(end), "number"],
     ["Lag", ({ lag }) => <Lag lag={lag} share={(lag ?? 0) / lagMax} />, "number"],
     [
-      "Reader",
-      ({ member }) => member === null ? <span class="quiet">nobody</span> : clients.get(member),
+      "Consumer",
+      ({ member }) => member === null ? <span class="quiet">none</span> : clients.get(member),
     ],
-    ["Committed", ({ committedTime }) => since(committedTime), "quiet"],
+    ["Last commit", ({ committedTime }) => since(committedTime), "quiet"],
   ];
 }
 
@@ -110,7 +110,7 @@ const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   ["Client", ({ client }) => client],
   ["Host", ({ host }) => host],
   ["Partitions", ({ partitions }) => partitions, "number"],
-  ["Id", ({ id }) => id, "mono"],
+  ["Member ID", ({ id }) => id, "mono"],
 ];
 
 function Lag({ lag, share }: { lag: number | null; share: number }): JSX.Element {

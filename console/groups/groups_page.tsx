@@ -1,5 +1,5 @@
 /**
- * The list of groups.
+ * The list of consumer groups.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { useContext, useMemo } from "preact/hooks";
 import { type Group, type GroupPage, HistoryContext } from "../api/mod.ts";
 import { count, Empty, ListView, NoneAuthorized, Sparkline } from "../ui/mod.ts";
 
-/** See above. */
+/** Lists the consumer groups with their lag. */
 export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
   const history = useContext(HistoryContext);
   const source = useMemo(() => ({
@@ -34,7 +34,7 @@ export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
         ? (
           <Empty title="No groups yet">
             <p>
-              A group appears when its first consumer reads, or when a client commits an offset.
+              A group appears when its first consumer joins, or when a client commits an offset.
             </p>
           </Empty>
         )

@@ -1,5 +1,5 @@
 /**
- * Groups of consumers: how far each has read, how much is left, and moving one.
+ * Consumer group pages: committed offsets, lag, members and offset reset.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Moves a group to another place. It shows what would change before anything does.
+ * The dialog that resets a group's offsets.
  *
  * @module
  */
@@ -13,22 +13,22 @@ import {
   counted,
   Dialog,
   Field,
-  Remark,
+  Notice,
   Select,
   Table,
   useDryRun,
   usePosition,
 } from "../ui/mod.ts";
 
-/** See above. */
+/** Previews an offset reset with a dry run, and applies it on confirmation. */
 export function ResetDialog(
   { group, onClose }: { group: GroupDetails; onClose: () => void },
 ): JSX.Element {
-  const topics = [...new Set(group.positions.map(({ topic }) => topic))];
+  const topics = [...new Set(group.offsets.map(({ topic }) => topic))];
   const [topic, setTopic] = useState(topics[0] ?? "");
   const [partition, setPartition] = useState("");
-  const { fields, position } = usePosition("Read on from", ["first", "end"]);
-  const partitions = group.positions.filter((position) => position.topic === topic);
+  const { fields, position } = usePosition("Reset to", ["first", "end"]);
+  const partitions = group.offsets.filter((position) => position.topic === topic);
   const reset = position === null ? null : {
     topic,
     ...(partition !== "" && { partition: Number(partition) }),
@@ -43,18 +43,18 @@ export function ResetDialog(
   };
   return (
     <Dialog
-      title={`Reset ${group.name}`}
-      action="Move the group"
+      title={`Reset offsets of ${group.name}`}
+      action="Reset offsets"
       isDisabled={hasMembers || preview.value === null}
       onClose={onClose}
       onSubmit={submit}
     >
       {hasMembers && (
-        <Remark isWarning>
-          {counted(group.memberCount, "consumer")} of this group{" "}
-          {group.memberCount === 1 ? "is" : "are"}{" "}
-          running, and only they can move it. Stop them first.
-        </Remark>
+        <Notice isWarning>
+          This group has{" "}
+          {counted(group.memberCount, "active consumer")}. Stop all consumers before you reset its
+          offsets.
+        </Notice>
       )}
       <div class="side-by-side">
         <Field label="Topic">
@@ -71,7 +71,7 @@ export function ResetDialog(
         )}
       </div>
       {fields}
-      {preview.problem !== null && !hasMembers && <Remark isWarning>{preview.problem}</Remark>}
+      {preview.problem !== null && !hasMembers && <Notice isWarning>{preview.problem}</Notice>}
       {preview.value !== null && <Changes changes={preview.value.changes} />}
     </Dialog>
   );
@@ -81,11 +81,11 @@ function Changes({ changes }: Pick<GroupChanges, "changes">): JSX.Element {
   const again = changes.reduce((sum, { from, to }) => sum + Math.max(0, (from ?? to) - to), 0);
   const skipped = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - (from ?? to)), 0);
   return (
-    <section class="changes" aria-label="What changes">
+    <section class="changes" aria-label="Offset changes">
       <p>
-        {again === 0 && skipped === 0 && "Nothing changes: the group is there already."}
-        {again > 0 && `The group reads ${counted(again, "message")} again. `}
-        {skipped > 0 && `It skips ${counted(skipped, "message")}.`}
+        {again === 0 && skipped === 0 && "No change: the group is already at these offsets."}
+        {again > 0 && `The group will replay ${counted(again, "message")}. `}
+        {skipped > 0 && `The group will skip ${counted(skipped, "message")}.`}
       </p>
       <Table columns={CHANGE_COLUMNS} rows={changes} />
     </section>
@@ -94,8 +94,8 @@ function Changes({ changes }: Pick<GroupChanges, "changes">): JSX.Element {
 
 const CHANGE_COLUMNS: readonly Column<GroupChanges["changes"][number]>[] = [
   ["Partition", ({ partition }) => partition, "number"],
-  ["Now", ({ from }) => count(from), "number"],
-  ["Then", ({ to }) => count(to), "number"],
+  ["Current offset", ({ from }) => count(from), "number"],
+  ["New offset", ({ to }) => count(to), "number"],
   ["Difference", ({ from, to }) => from === null ? "" : difference(to - from), "number"],
 ];
 

@@ -1,33 +1,33 @@
 /**
- * Marks the searched text wherever it appears in the messages. The browser paints it, so the components needn't know.
+ * Highlights search matches in messages. It uses the CSS Custom Highlight API, so components need no extra markup.
  *
  * @module
  */
 
 import { useEffect } from "preact/hooks";
 
-/** The style sheet gives it its look. */
+/** Name of the highlight in the style sheet. */
 const NAME = "found";
 
-/** Marks `text` in the element with this selector, after each rendering of the calling component. */
+/** Highlights `text` in the element that matches `selector`, after each render of the calling component. */
 export function useHighlight(selector: string, text: string): void {
   useEffect(() => {
     const highlights = globalThis.CSS?.highlights;
-    // Older browsers show the messages without marks.
+    // Older browsers don't support highlights.
     if (highlights === undefined) return;
-    const place = document.querySelector(selector);
-    if (text === "" || place === null) return void highlights.delete(NAME);
-    highlights.set(NAME, new Highlight(...rangesOf(place, text.toLowerCase())));
+    const container = document.querySelector(selector);
+    if (text === "" || container === null) return void highlights.delete(NAME);
+    highlights.set(NAME, new Highlight(...rangesOf(container, text.toLowerCase())));
   });
 }
 
-function rangesOf(place: Element, text: string): Range[] {
+function rangesOf(container: Element, text: string): Range[] {
   const ranges: Range[] = [];
-  const walker = document.createTreeWalker(place, NodeFilter.SHOW_TEXT);
+  const walker = document.createTreeWalker(container, NodeFilter.SHOW_TEXT);
   for (let node = walker.nextNode(); node !== null; node = walker.nextNode()) {
     const content = node.nodeValue!.toLowerCase();
     for (let at = content.indexOf(text); at >= 0; at = content.indexOf(text, at + text.length)) {
-      // Some letters have another length in lower case.
+      // Lowercasing changes the length of some characters.
       if (at + text.length > node.nodeValue!.length) break;
       const range = document.createRange();
       range.setStart(node, at);

@@ -1,5 +1,5 @@
 /**
- * A value in JSON, one field per line. Simple values can be clicked to filter by them.
+ * A tree view of a JSON value, with one field per line. Clicking a primitive value filters by it.
  *
  * @module
  */
@@ -8,25 +8,25 @@ import type { JSX } from "preact";
 import { ExactNumber } from "../../world/exact_json.ts";
 import { countValues, shownText } from "./values.ts";
 
-/** Members of a list or object that are shown. */
+/** Maximum number of members shown per array or object. */
 const MEMBERS_MAX = 500;
 /**
- * If there are more values, about so many are shown, and the members share them. A browser would stand still for a large
- * matrix.
+ * Approximate maximum number of values shown, divided evenly among the members. Without a limit, a large matrix would
+ * freeze the browser.
  */
 const VALUES_MAX = 10_000;
 
-/** The API takes no longer ones. */
+/** Maximum length of a condition that the API accepts. */
 const CONDITION_CHARACTERS_MAX = 1000;
 
-/** What a tree shows. */
+/** Props of {@link JsonTree}. */
 interface JsonTreeProps {
   value: unknown;
   /** Called with a condition such as `user.id=42`. */
   onFilter: (condition: string) => void;
 }
 
-/** See above. */
+/** Renders parsed JSON as a tree. */
 export function JsonTree({ onFilter, value }: JsonTreeProps): JSX.Element {
   const valuesMax = countValues(value) > VALUES_MAX ? VALUES_MAX : Infinity;
   return (
@@ -78,7 +78,7 @@ function Simple(
   const kind = value === null ? "null" : value instanceof ExactNumber ? "number" : typeof value;
   const text = kind === "string" ? shownText(JSON.stringify(value)) : `${value}`;
   const condition = `${path.join(".")}=${value}`;
-  // The API's conditions name fields with dots between them.
+  // Conditions use dot-separated paths, so field names must not contain dots or operators.
   const canFilter = path.length > 0 && value !== null &&
     condition.length <= CONDITION_CHARACTERS_MAX && path.every((name) => !/[.=!<>]/.test(name));
   if (!canFilter) return <span class={`json-${kind}`}>{text}</span>;

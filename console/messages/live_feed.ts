@@ -1,5 +1,5 @@
 /**
- * New messages as they are appended, by server-sent events.
+ * Streams new messages over server-sent events.
  *
  * @module
  */
@@ -9,20 +9,20 @@ import { Backoff } from "../../world/backoff.ts";
 import { apiPath, type Message } from "../api/mod.ts";
 import type { MessageWindow, View } from "./message_window.ts";
 
-/** Messages are added together, so that the list changes a few times per second and not for each. */
+/** Messages are batched for this interval, so that the list renders only a few times per second. */
 const BATCH_INTERVAL_MS = 200;
-/** Before the next attempt if the browser has given up. It starts short: a node that starts is ready soon. */
+/** Reconnect backoff for when the browser stops retrying. It starts low, because a starting node is soon ready. */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 5000 });
 
-/** Adds new messages to `window` while `isOn`. Returns whether the connection is broken. */
+/** Adds new messages to `window` while `isOn` is true. Returns whether the connection is broken. */
 export function useLive(window: MessageWindow, view: View, isOn: boolean): boolean {
   const [isBroken, setBroken] = useState(false);
-  const canBegin = isOn && window.after !== null;
+  const canStart = isOn && window.after !== null;
   useEffect(() => {
-    if (!canBegin) return;
+    if (!canStart) return;
     const feed = new LiveFeed(window, view, setBroken);
     return () => feed.close();
-  }, [window, canBegin]);
+  }, [window, canStart]);
   return isOn && isBroken;
 }
 
@@ -32,7 +32,7 @@ class LiveFeed {
   readonly #onBroken: (isBroken: boolean) => void;
   #source: EventSource;
   #waiting: Message[] = [];
-  /** The place behind the last event. */
+  /** Page cursor after the last event. */
   #after: string;
   #timer = 0;
   #retry = 0;
@@ -56,8 +56,8 @@ class LiveFeed {
     const source = new EventSource(path);
     source.onerror = () => {
       this.#onBroken(true);
-      // The browser connects again by itself, and tells the node the last event that it got. But not after an answer such as
-      // 503, which a node that starts gives, or 502 of a proxy.
+      // The browser reconnects automatically with Last-Event-ID, except after an HTTP error, such as 503 from a
+      // starting node or 502 from a proxy.
       if (source.readyState !== EventSource.CLOSED) return;
       const delayMs = BACKOFF.ceilingMs(++this.#failures);
       this.#retry = Number(globalThis.setTimeout(() => this.#source = this.#connect(), delayMs));
@@ -70,13 +70,13 @@ class LiveFeed {
       this.#waiting.push(JSON.parse(data));
       this.#after = lastEventId;
       if (this.#timer === 0) {
-        this.#timer = Number(globalThis.setTimeout(() => this.#passOn(), BATCH_INTERVAL_MS));
+        this.#timer = Number(globalThis.setTimeout(() => this.#flush(), BATCH_INTERVAL_MS));
       }
     };
     return source;
   }
 
-  #passOn(): void {
+  #flush(): void {
     this.#timer = 0;
     const messages = this.#waiting;
     if (messages.length === 0) return;
@@ -89,11 +89,11 @@ class LiveFeed {
     });
   }
 
-  /** Ends it. What has arrived is added first. */
+  /** Closes the stream, and flushes the buffered messages. */
   close(): void {
     this.#source.close();
     globalThis.clearTimeout(this.#retry);
     globalThis.clearTimeout(this.#timer);
-    this.#passOn();
+    this.#flush();
   }
 }

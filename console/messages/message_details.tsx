@@ -1,5 +1,5 @@
 /**
- * One message with everything in it.
+ * The detail pane of a message.
  *
  * @module
  */
@@ -14,18 +14,18 @@ import { hexDump, lengthOf, objectOf, preview, shownText } from "./values.ts";
 
 type Form = "JSON" | "Text" | "Hex";
 
-/** What the details need. */
+/** Props of {@link MessageDetails}. */
 export interface MessageDetailsProps {
   topic: string;
   message: Message;
   hasPartitions: boolean;
   onClose: () => void;
-  /** The user wants to send it again. */
+  /** Called when the user chooses to resend the message. */
   onSend: () => void;
   onFilter: (condition: string) => void;
 }
 
-/** See above. */
+/** Shows a message's timestamp, key, headers and value. */
 export function MessageDetails(props: MessageDetailsProps): JSX.Element {
   const { hasPartitions, message, onClose, onFilter, onSend, topic } = props;
   const { headers, key, offset, partition, time, value } = message;
@@ -33,13 +33,13 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
     <aside class="message-details" aria-label="Message">
       <header>
         <h2>
-          <a href={linkToMessage(topic, message)} title="A link to this message">
+          <a href={linkToMessage(topic, message)} title="Link to this message">
             Offset {count(offset)}
           </a>
           {hasPartitions && <span class="quiet">· partition {partition}</span>}
         </h2>
         <button type="button" class="plain" onClick={onSend}>
-          <Icon name="send" />Send again
+          <Icon name="send" />Resend
         </button>
         <button type="button" class="plain icon-only" aria-label="Close" onClick={onClose}>
           <Icon name="close" />
@@ -47,8 +47,8 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
       </header>
       <div class="message-content">
         <dl class="facts">
-          <dt>Time</dt>
-          <dd>{time === null ? "unknown" : <Moment time={new Date(time)} />}</dd>
+          <dt>Timestamp</dt>
+          <dd>{time === null ? "unknown" : <Timestamp time={new Date(time)} />}</dd>
           <dt>Key</dt>
           <dd class="mono">
             {key === null ? <span class="quiet">none</span> : preview(key, 1000)}
@@ -58,7 +58,7 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
           ))}
         </dl>
         {value === null
-          ? <p class="quiet">This message has no value. Compacted topics read that as “deleted”.</p>
+          ? <p class="quiet">The value is null. In a compacted topic, this is a tombstone.</p>
           : <Value value={value} onFilter={onFilter} />}
       </div>
     </aside>
@@ -74,7 +74,7 @@ function HeaderFact({ name, value }: { name: string; value: Bytes | null }): JSX
   );
 }
 
-function Moment({ time }: { time: Date }): JSX.Element {
+function Timestamp({ time }: { time: Date }): JSX.Element {
   const now = new Date();
   return (
     <time dateTime={time.toISOString()} title={time.toISOString()}>
@@ -92,12 +92,12 @@ function Value(
     ...(typeof value === "string" ? ["Text"] as const : []),
     "Hex",
   ];
-  const [wanted, setWanted] = useState<Form>("JSON");
-  const form = forms.includes(wanted) ? wanted : forms[0]!;
+  const [requested, setRequested] = useState<Form>("JSON");
+  const form = forms.includes(requested) ? requested : forms[0]!;
   return (
     <section class="message-value">
       <div class="bar">
-        <Choice label="Show the value as" options={forms} value={form} onChange={setWanted} />
+        <Choice label="Show the value as" options={forms} value={form} onChange={setRequested} />
         <span class="quiet">{bytes(lengthOf(value))}</span>
         {typeof value === "string" && <CopyButton text={value} />}
       </div>

@@ -1,5 +1,5 @@
 /**
- * The list of messages: one line for each.
+ * The message list, with one row per message.
  *
  * @module
  */
@@ -13,26 +13,26 @@ import { objectOf, preview } from "./values.ts";
 const ROW_HEIGHT_PX = 28;
 const KEY_CHARACTERS = 60;
 
-/** What the list needs. */
+/** Props of {@link MessageList}. */
 export interface MessageListProps {
   window: MessageWindow;
   hasPartitions: boolean;
-  /** The message that is open beside the list. */
-  chosen: Message | null;
+  /** The message shown in the detail pane. */
+  selected: Message | null;
   onChoose: (message: Message) => void;
   isAtEnd: boolean;
   onScrolled: (isAtEnd: boolean) => void;
 }
 
-/** See above. */
+/** Renders the loaded messages in a virtualized table, with keyboard navigation. */
 export function MessageList(props: MessageListProps): JSX.Element {
-  const { chosen, hasPartitions, isAtEnd, onChoose, onScrolled, window } = props;
+  const { selected, hasPartitions, isAtEnd, onChoose, onScrolled, window } = props;
   const { base, messages } = window;
   const now = new Date();
   const hasKeys = messages.some(({ key }) => key !== null);
   const oldest = messages[0]?.time ?? null;
   const hasDays = oldest !== null && !isSameDay(new Date(oldest), now);
-  const index = chosen === null ? -1 : messages.findIndex((message) => isSame(message, chosen));
+  const index = selected === null ? -1 : messages.findIndex((message) => isSame(message, selected));
   const move = (event: KeyboardEvent) => {
     const step = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1 }[event.key];
     if (step === undefined || event.ctrlKey || event.metaKey || messages.length === 0) return;
@@ -59,8 +59,8 @@ export function MessageList(props: MessageListProps): JSX.Element {
         rowHeight={ROW_HEIGHT_PX}
         growing={{ base, isAtEnd, onScrolled }}
         choice={{
-          chosen: index < 0 ? null : index,
-          chosenId: index < 0 ? undefined : idOf(messages[index]!),
+          selected: index < 0 ? null : index,
+          selectedId: index < 0 ? undefined : idOf(messages[index]!),
           onKeyDown: move,
         }}
         onNear={(edge) => load(edge === "top" ? "older" : "newer")}
@@ -112,7 +112,7 @@ function isSameDay(a: Date, b: Date): boolean {
   return a.toDateString() === b.toDateString();
 }
 
-/** Whether both are the same message of a topic. */
+/** Whether two messages have the same partition and offset. */
 export function isSame(a: Message, b: Message): boolean {
   return a.offset === b.offset && a.partition === b.partition;
 }
@@ -121,13 +121,13 @@ function idOf({ offset, partition }: Message): string {
   return `message-${partition}-${offset}`;
 }
 
-/** Characters that fit on the widest screens. */
+/** Maximum length of a preview. It fills the widest screens. */
 const CHARACTERS_MAX = 400;
-/** Longer values are shown as they are: to parse them for each line would take too long. */
+/** Longer values are shown as plain text, because parsing them for each row is too slow. */
 const PARSED_CHARACTERS_MAX = 20_000;
 const FIELDS_MAX = 20;
 
-/** One line that says what is in a message. Of JSON it shows the fields and leaves out the quotes. */
+/** A one-line preview of a value. For a JSON object, it shows the fields without quotes. */
 function ValuePreview({ value }: { value: Bytes | null }): JSX.Element {
   if (value === null) return <i>no value</i>;
   const isShort = typeof value === "string" && value.length <= PARSED_CHARACTERS_MAX;

@@ -1,6 +1,6 @@
 /**
- * The part of a topic's messages that the console holds. It grows in both directions, and drops pages at the other end, so
- * a topic of any size fits.
+ * A sliding window over a topic's messages. It loads pages in either direction and evicts pages at the opposite end,
+ * so memory use is bounded for a topic of any size.
  *
  * @module
  */
@@ -15,58 +15,58 @@ import {
   type RequestError,
 } from "../api/mod.ts";
 
-/** Messages that are held at most, except for the last page. */
+/** Maximum number of messages in the window. A single page may exceed it. */
 const MESSAGES_MAX = 5000;
-/** Characters of values that are held at most, except for the last page. */
+/** Maximum total length of the values in the window. A single page may exceed it. */
 const CHARACTERS_MAX = 50_000_000;
-/** Messages that one request asks for. */
+/** Number of messages per request. */
 const PAGE_MESSAGES = 200;
 
-/** Where to begin. */
+/** The initial position of a view. */
 export type Start =
   | { at: "newest" }
   | { at: "oldest" }
   | { at: "offset"; offset: number }
   | { at: "time"; time: string };
 
-/** What to show of a topic. */
+/** The topic, start position and filters of a message list. */
 export interface View {
   readonly topic: string;
-  /** `null`: all. */
+  /** `null` selects all partitions. */
   readonly partition: number | null;
   readonly start: Start;
-  /** A text in the key or value. */
+  /** Substring that the key or value must contain. */
   readonly filter: string;
   /** Conditions such as `user.id=42`. */
   readonly fields: readonly string[];
 }
 
-/** Where messages are added. */
+/** The end of the window at which messages are added. */
 export type Direction = "older" | "newer";
 
-/** Messages between two of the API's places. */
+/** The messages between two page cursors. */
 export type Page = Pick<MessagePage, "messages" | "unreadable" | "before" | "after">;
 
-/** Reads from the API. */
+/** Requests one page from the API. */
 type ReadPage = (path: string, options: { signal: AbortSignal }) => Promise<MessagePage>;
 
-/** See above. It is made for one view. */
+/** Holds the loaded messages of one view. The messages page creates a new window when the view changes. */
 export class MessageWindow {
-  /** In the order of their times. */
+  /** Ordered by timestamp. */
   messages: readonly Message[] = [];
-  /** Messages among them that can't be shown. */
+  /** Offset ranges in the window that the node could not decode. */
   unreadable: MessagePage["unreadable"] = [];
-  /** Falls by one for each message that is added before the others, and rises for each that is dropped there. */
+  /** Virtual index of the first message. Prepending messages decreases it, and evicting old ones increases it. */
   base = 0;
-  /** Where more messages are being looked for. */
+  /** Directions in which a load is in progress. */
   readonly loading: Set<Direction> = new Set();
-  /** Where there are no more messages. New ones may have come since. */
+  /** Directions in which the last load reached the end. New messages may have arrived since. */
   readonly ended: Set<Direction> = new Set();
-  /** Messages have come since `newer` had ended. */
-  hasFresh = false;
-  /** Messages that the node has looked at. */
+  /** Whether messages have arrived since a load reached the newer end. */
+  hasNew = false;
+  /** Number of messages that the node has scanned for this view. */
   scanned = 0;
-  /** Why the last request failed. Until {@link retry}, nothing is loaded. */
+  /** Error of the last request. It blocks loading until {@link retry} is called. */
   error: RequestError | null = null;
 
   readonly #view: View;
@@ -76,24 +76,24 @@ export class MessageWindow {
   #pages: Page[] = [];
   #failed: Direction = "older";
 
-  /** @param onChange Called when anything above has changed. */
+  /** @param onChange Called when a public field changes. */
   constructor(view: View, onChange: () => void, read: ReadPage = request) {
     this.#read = read;
     this.#view = view;
     this.#onChange = onChange;
   }
 
-  /** Whether only some messages are wanted. */
+  /** Whether the view has a text filter or a field condition. */
   get isFiltered(): boolean {
     return this.#view.filter !== "" || this.#view.fields.length > 0;
   }
 
-  /** The place behind the last message; `null`: nothing is loaded yet. */
+  /** Page cursor after the last message, or `null` before the first load. */
   get after(): string | null {
     return this.#pages.at(-1)?.after ?? null;
   }
 
-  /** Loads the first messages. */
+  /** Loads the first page. */
   async open(): Promise<void> {
     const { at } = this.#view.start;
     if (at === "newest") this.ended.add("newer");
@@ -101,9 +101,9 @@ export class MessageWindow {
     await this.load(at === "newest" ? "older" : "newer");
   }
 
-  /** Loads a page of messages. With a filter, that may take many requests. */
+  /** Loads a page of messages. With a filter, this may take many requests. */
   async load(direction: Direction): Promise<void> {
-    // Otherwise a list at its end would ask a node that is gone again and again.
+    // Without this check, a list scrolled to its end would retry an unreachable node in a tight loop.
     if (this.error !== null) return;
     if (this.loading.has(direction) || this.ended.has(direction)) return;
     this.loading.add(direction);
@@ -129,56 +129,56 @@ export class MessageWindow {
 
   #pathOf(direction: Direction, count = PAGE_MESSAGES): string {
     const { fields, filter, partition, topic } = this.#view;
-    const place = direction === "older" ? this.#pages[0]?.before : this.after;
+    const cursor = direction === "older" ? this.#pages[0]?.before : this.after;
     const query: Query = {
       count,
       filter: filter === "" ? undefined : filter,
       field: fields,
-      ...(place !== undefined && place !== null
-        ? { [direction === "older" ? "before" : "after"]: place }
+      ...(cursor !== undefined && cursor !== null
+        ? { [direction === "older" ? "before" : "after"]: cursor }
         : { ...startQuery(this.#view.start), partition: partition ?? undefined }),
     };
     return apiPath(["topics", topic, "messages"], query);
   }
 
-  /** Tries again what has failed. */
+  /** Retries the failed load. */
   async retry(): Promise<void> {
     this.error = null;
     await this.load(this.#failed);
   }
 
-  /** Looks whether messages have come behind the last one, without loading them. */
-  async checkFresh(): Promise<void> {
-    if (this.hasFresh || !this.ended.has("newer") || this.after === null) return;
+  /** Checks for messages after the last one, without adding them to the window. */
+  async checkForNew(): Promise<void> {
+    if (this.hasNew || !this.ended.has("newer") || this.after === null) return;
     const { signal } = this.#closed;
     const { after } = this;
     const page = await this.#read(this.#pathOf("newer", 1), { signal }).catch(() => null);
-    // Meanwhile the messages may have been loaded. (`page.before` also names partitions that the topic has got since.)
+    // The messages may have been loaded meanwhile. Don't compare `page.before`: it also lists newly added partitions.
     if (page === null || page.messages.length === 0 || after !== this.after) return;
-    this.hasFresh = true;
+    this.hasNew = true;
     this.#onChange();
   }
 
-  /** Loads what has come behind the last message. */
-  async loadFresh(): Promise<void> {
+  /** Loads the messages that arrived after the last one. */
+  async loadNew(): Promise<void> {
     this.ended.delete("newer");
     await this.load("newer");
   }
 
-  /** Stops looking for messages. Those that were found stay. */
+  /** Stops the search, and keeps the messages found so far. */
   stop(): void {
     this.loading.clear();
     this.#onChange();
   }
 
-  /** Adds a page, and drops pages at the other end if there are too many. */
+  /** Adds a page, and evicts pages at the opposite end while the window exceeds its limits. */
   add(direction: Direction, page: Page): void {
     if (direction === "older") {
       this.#pages.unshift(page);
       this.base -= page.messages.length;
     } else {
       this.#pages.push(page);
-      this.hasFresh = false;
+      this.hasNew = false;
     }
     while (this.#pages.length > 1 && this.#isTooLarge()) this.#dropFrom(direction);
     this.messages = this.#pages.flatMap(({ messages }) => messages);
@@ -208,7 +208,7 @@ export class MessageWindow {
     }
   }
 
-  /** Ends all requests. */
+  /** Cancels all requests. */
   close(): void {
     this.#closed.abort();
   }

@@ -10,7 +10,7 @@ const VIEW: View = {
   fields: [],
 };
 
-/** A topic with so many messages, as the API shows it. Its places are offsets. */
+/** A fake API for a topic with the given number of messages. Its page cursors are offsets. */
 class FakeTopic {
   readonly requests: string[] = [];
   constructor(public count: number, readonly fits: (offset: number) => boolean = () => true) {}
@@ -49,7 +49,7 @@ function isWithoutGap({ messages }: MessageWindow): boolean {
   return messages.every(({ offset }, index) => offset === messages[0]!.offset + index);
 }
 
-Deno.test("MessageWindow begins with the newest messages, and reads back", async () => {
+Deno.test("MessageWindow starts with the newest messages, and pages backwards", async () => {
   const topic = new FakeTopic(1000);
   const window = new MessageWindow(VIEW, () => {}, topic.read);
   await window.open();
@@ -60,7 +60,7 @@ Deno.test("MessageWindow begins with the newest messages, and reads back", async
   assert.equal(window.base, base - 200, "the rows that were there keep their place");
 });
 
-Deno.test("MessageWindow holds a limited part of a topic, and finds back to what it dropped", async () => {
+Deno.test("MessageWindow is bounded, and reloads evicted pages", async () => {
   const topic = new FakeTopic(20_000);
   const window = new MessageWindow(VIEW, () => {}, topic.read);
   await window.open();
@@ -82,25 +82,25 @@ Deno.test("MessageWindow searches until a page is full or the topic ends", async
   assert.equal(window.scanned, 100_000);
 });
 
-Deno.test("MessageWindow tells that there are new messages, and loads them when asked", async () => {
+Deno.test("MessageWindow detects new messages, and loads them on request", async () => {
   const topic = new FakeTopic(10);
-  // The API may write the same place in another way, when the topic has got more partitions.
+  // The API may encode the same cursor differently after partitions are added.
   const read = async (path: string) => {
     const page = await topic.read(path);
     return { ...page, before: `0${page.before}` };
   };
   const window = new MessageWindow(VIEW, () => {}, read);
   await window.open();
-  await window.checkFresh();
-  assert.equal(window.hasFresh, false);
+  await window.checkForNew();
+  assert.equal(window.hasNew, false);
   topic.count = 15;
-  await window.checkFresh();
-  assert.deepEqual([window.hasFresh, window.messages.length], [true, 10]);
-  await window.loadFresh();
-  assert.deepEqual([window.hasFresh, window.messages.length], [false, 15]);
+  await window.checkForNew();
+  assert.deepEqual([window.hasNew, window.messages.length], [true, 10]);
+  await window.loadNew();
+  assert.deepEqual([window.hasNew, window.messages.length], [false, 15]);
 });
 
-Deno.test("MessageWindow keeps its messages when a request fails, and can try again", async () => {
+Deno.test("MessageWindow keeps its messages when a request fails, and can retry", async () => {
   const topic = new FakeTopic(1000);
   let isBroken = false;
   const read = (path: string) => isBroken ? Promise.reject(new Error("gone")) : topic.read(path);

@@ -1,5 +1,5 @@
 /**
- * The messages of a topic: browse, find, follow, send.
+ * The message browser of a topic: browse, search, tail and produce.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import {
   Icon,
   linkTo,
   Loading,
-  Remark,
+  Notice,
   useRoute,
 } from "../ui/mod.ts";
 import { useHighlight } from "./highlight.ts";
@@ -29,40 +29,40 @@ import { ProduceDialog } from "./produce_dialog.tsx";
 import { Toolbar } from "./toolbar.tsx";
 import { queryOf, viewOf } from "./view_query.ts";
 
-/** After a shorter absence, a tab that follows a topic goes on where it was, milliseconds. */
+/** A live view that was hidden for longer than this restarts at the newest messages instead of resuming. */
 const ABSENCE_MS_MAX = 60_000;
 
-/** Places that are named of messages that can't be shown. */
+/** Maximum number of unreadable offset ranges that are listed. */
 const UNREADABLE_MAX = 5;
 
-/** See above. */
+/** Shows the toolbar, the message list and the detail pane. */
 export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   const { query } = useRoute();
-  const asked = viewOf(topic.name, query);
-  // The same object as long as the address asks for the same.
-  const view = useMemo(() => asked, [JSON.stringify(asked)]);
+  const requested = viewOf(topic.name, query);
+  // Keep the object's identity until the URL selects a different view.
+  const view = useMemo(() => requested, [JSON.stringify(requested)]);
   const isLive = query.has("live");
   const { isHidden, visits } = useVisits(isLive);
   const window = useMessageWindow(view, topic, { isLive, visits });
-  const [chosen, setChosen] = useState<Message | null>(null);
+  const [selected, setSelected] = useState<Message | null>(null);
   const [sending, setSending] = useState<{ original: Message | null } | null>(null);
   const [isAtEnd, setAtEnd] = useState(true);
   useEffect(() => {
-    setChosen(null);
+    setSelected(null);
     setAtEnd(isLive || view.start.at === "newest");
   }, [view, topic.id]);
 
   const first = window.messages[0];
-  const isFirstWanted = query.has("open");
+  const opensFirst = query.has("open");
   useEffect(() => {
-    if (isFirstWanted && first !== undefined) setChosen(first);
-  }, [window, first === undefined, isFirstWanted]);
+    if (opensFirst && first !== undefined) setSelected(first);
+  }, [window, first === undefined, opensFirst]);
   useHighlight(".messages", view.filter);
   const isBroken = useLive(window, view, isLive && !isHidden);
   const show = (change: Partial<View>) => {
     const next = { ...view, ...change };
     const live = isLive && next.start.at === "newest" ? 1 : undefined;
-    // Otherwise one would go back through each pause in typing.
+    // Don't add a browser history entry for each pause in typing.
     const isSmallChange =
       (view.filter !== "" && next.filter !== "" && view.filter !== next.filter) ||
       (view.start.at === "time" && next.start.at === "time" && view.start !== next.start);
@@ -77,15 +77,15 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   };
   const toEnd = () => {
     setAtEnd(true);
-    // Live messages come by themselves. This one would be there twice.
-    if (!isLive) void window.loadFresh();
+    // In live mode the feed delivers the message, so loading it would duplicate it.
+    if (!isLive) void window.loadNew();
   };
   const addCondition = (field: string) => show({ fields: [...new Set([...view.fields, field])] });
   const hasPartitions = topic.partitionCount > 1;
   return (
     <div
-      class={`messages ${chosen === null ? "" : "has-details"}`}
-      onKeyDown={(event) => event.key === "Escape" && setChosen(null)}
+      class={`messages ${selected === null ? "" : "has-details"}`}
+      onKeyDown={(event) => event.key === "Escape" && setSelected(null)}
     >
       <div class="toolbar">
         <Toolbar view={view} partitionCount={topic.partitionCount} onChange={show} />
@@ -94,7 +94,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
             type="button"
             class="live"
             aria-pressed={isLive}
-            title={isLive ? "Stop adding new messages" : "Show new messages as they arrive"}
+            title={isLive ? "Pause live updates" : "Show new messages as they arrive"}
             onClick={() => setLive(!isLive)}
           >
             <Icon name={isLive ? "pause" : "play"} />
@@ -112,30 +112,30 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
             <MessageList
               window={window}
               hasPartitions={hasPartitions}
-              chosen={chosen}
-              onChoose={setChosen}
+              selected={selected}
+              onChoose={setSelected}
               isAtEnd={isAtEnd}
               onScrolled={(isAtEnd) => {
                 setAtEnd(isAtEnd);
-                // Otherwise what one reads would move away.
+                // Pause, so that new messages don't scroll the visible rows away.
                 if (!isAtEnd && isLive) setLive(false);
               }}
             />
           )}
-        {window.hasFresh && !isLive && (
+        {window.hasNew && !isLive && (
           <button type="button" class="fresh" onClick={toEnd}>
             <Icon name="down" />New messages
           </button>
         )}
       </div>
       <Status window={window} isLive={isLive} isBroken={isBroken} />
-      {chosen !== null && (
+      {selected !== null && (
         <MessageDetails
           topic={topic.name}
-          message={chosen}
+          message={selected}
           hasPartitions={hasPartitions}
-          onClose={() => setChosen(null)}
-          onSend={() => setSending({ original: chosen })}
+          onClose={() => setSelected(null)}
+          onSend={() => setSending({ original: selected })}
           onFilter={addCondition}
         />
       )}
@@ -153,12 +153,12 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
 }
 
 /**
- * Whether the tab is hidden, and how often one has come back to it after a long time while it follows a topic. A browser has
- * six connections to a node for all its tabs, and no tab could load anything if six hidden ones kept theirs.
+ * Returns whether the tab is hidden, and how often a live view was shown again after a long absence. Hidden tabs must
+ * close their streams: a browser allows six connections per host, so six hidden tabs would block all requests.
  */
 function useVisits(isLive: boolean): { isHidden: boolean; visits: number } {
   const [{ hiddenSinceMs, visits }, setState] = useState({
-    /** `null`: it isn't hidden. */
+    /** `null` while the tab is visible. */
     hiddenSinceMs: document.hidden ? Date.now() : null,
     visits: 0,
   });
@@ -177,8 +177,8 @@ function useVisits(isLive: boolean): { isHidden: boolean; visits: number } {
 }
 
 /**
- * Opens a window for the view, and looks for new messages when the topic has grown. One that opens live begins with the
- * newest messages: millions may have come since the last visit.
+ * Opens a window for the view, and checks for new messages when the topic's end offset advances. A live window starts
+ * at the newest messages, because millions may have arrived since the last visit.
  */
 function useMessageWindow(
   view: View,
@@ -194,8 +194,8 @@ function useMessageWindow(
     void window.open();
     return () => window.close();
   }, [window]);
-  useEffect(() => void window.checkFresh(), [window, topic.appended]);
-  // The topic arrives every few seconds, so the node answers again. Somebody who wakes a laptop comes back before the network.
+  useEffect(() => void window.checkForNew(), [window, topic.appended]);
+  // A new topic snapshot shows that the node is reachable again. After a laptop wakes, the first load often fails.
   useEffect(() => {
     if (/^(unreachable|unavailable)$/.test(window.error?.code ?? "")) void window.retry();
   }, [topic]);
@@ -205,7 +205,7 @@ function useMessageWindow(
 function NoMessages(
   { isLive, total, window }: {
     window: MessageWindow;
-    /** Messages in the topic; `null`: unknown. */
+    /** Number of messages in the topic, or `null` if unknown. */
     total: number | null;
     isLive: boolean;
   },
@@ -216,27 +216,27 @@ function NoMessages(
   if (loading.size > 0) {
     return (
       <Empty title="Searching …">
-        <progress max={total ?? scanned} value={scanned} aria-label="Messages looked at" />
-        <p>{count(scanned)} messages looked at, none fits yet.</p>
+        <progress max={total ?? scanned} value={scanned} aria-label="Messages scanned" />
+        <p>{count(scanned)} messages scanned, no matches yet.</p>
       </Empty>
     );
   }
   if (isLive) return <Empty title="Waiting for messages">They appear here as they arrive.</Empty>;
   if (window.isFiltered) {
     return (
-      <Empty title="No message fits">
-        <p>{count(window.scanned)} were looked at. Remove a condition, or begin elsewhere.</p>
+      <Empty title="No matching messages">
+        <p>{count(window.scanned)} messages scanned. Remove a filter, or change the start.</p>
       </Empty>
     );
   }
   return (
     <Empty title="No messages here">
-      <p>Nothing was sent yet, or it is older than what the topic keeps.</p>
+      <p>No messages were produced in this range, or retention has deleted them.</p>
     </Empty>
   );
 }
 
-/** Says which messages are missing in the list. */
+/** Lists the offset ranges that could not be decoded. */
 function Unreadable({ ranges }: { ranges: MessageWindow["unreadable"] }): JSX.Element {
   const all = ranges.reduce((sum, range) => sum + range.lastOffset - range.firstOffset + 1, 0);
   const names = ranges.slice(0, UNREADABLE_MAX).map(({ firstOffset, lastOffset, partition }) =>
@@ -244,31 +244,31 @@ function Unreadable({ ranges }: { ranges: MessageWindow["unreadable"] }): JSX.El
   );
   const more = ranges.length > UNREADABLE_MAX ? " …" : "";
   return (
-    <span title="Their batch is damaged, or too long when it is unpacked. Look for a producer with a fault.">
+    <span title="Their record batch is corrupt, or too large after decompression. Check for a faulty producer.">
       {counted(all, "message")} can't be shown (partition/offset {names.join(", ")}
       {more})
     </span>
   );
 }
 
-/** One line below the list: how much of the topic it shows, and what goes on. */
+/** The status line below the list: message counts, connection state and search progress. */
 function Status(
   { isBroken, isLive, window }: { window: MessageWindow; isLive: boolean; isBroken: boolean },
 ): JSX.Element {
   const { error, isFiltered, loading, messages, scanned, unreadable } = window;
   if (error !== null && messages.length > 0) {
     return (
-      <Remark isWarning>
+      <Notice isWarning>
         {error.message}{" "}
         <button type="button" class="plain" onClick={() => void window.retry()}>
-          Try again
+          Retry
         </button>
-      </Remark>
+      </Notice>
     );
   }
   return (
     <div class="status" role="status">
-      {isLive && (isBroken ? "Connecting again …" : <span class="is-live">Live</span>)}
+      {isLive && (isBroken ? "Reconnecting …" : <span class="is-live">Live</span>)}
       {isFiltered
         ? <span>{count(messages.length)} found in {count(scanned)} messages</span>
         : <span>{counted(messages.length, "message")} shown</span>}

@@ -1,9 +1,9 @@
 /**
- * The messages of a topic, the page that most people come for.
+ * The message browser of a topic.
  *
- * - `message_window.ts` holds the part of the topic that is loaded, and `live_feed.ts` adds new messages to it.
- * - `toolbar.tsx` says what to load, `message_list.tsx` and `message_details.tsx` show it.
- * - `view_query.ts` keeps all that in the address.
+ * - `message_window.ts` holds the loaded messages, and `live_feed.ts` appends new ones.
+ * - `toolbar.tsx` selects the messages. `message_list.tsx` and `message_details.tsx` render them.
+ * - `view_query.ts` stores the selection in the URL.
  *
  * @module
  */

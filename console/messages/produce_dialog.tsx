@@ -1,5 +1,5 @@
 /**
- * The form that sends a message.
+ * The dialog that produces a message.
  *
  * @module
  */
@@ -7,27 +7,27 @@
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { apiPath, type Bytes, type Message, request } from "../api/mod.ts";
-import { count, Dialog, Field, Icon, Input, Remark, Select } from "../ui/mod.ts";
+import { count, Dialog, Field, Icon, Input, Notice, Select } from "../ui/mod.ts";
 import { objectOf, TEXT_CHARACTERS_MAX } from "./values.ts";
 
-/** What the form needs. */
+/** Props of {@link ProduceDialog}. */
 export interface ProduceDialogProps {
   topic: string;
   partitionCount: number;
-  /** The message to send again; `null`: a new one. */
+  /** The message to resend, or `null` for a new message. */
   original: Message | null;
   onClose: () => void;
-  /** A message was stored. */
+  /** Called after the message is acknowledged. */
   onStored: () => void;
 }
 
-/** Where a message was stored. */
+/** The partition and offset of a produced message. */
 interface Stored {
   partition: number;
   offset: number;
 }
 
-/** See above. */
+/** A form for a message's key, partition, value and headers. */
 export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const { onClose, onStored, original, partitionCount, topic } = props;
   const [key, setKey] = useState(original?.key ?? "");
@@ -38,7 +38,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   );
   const [partition, setPartition] = useState("");
   const [stored, setStored] = useState<Stored | null>(null);
-  /** If the answer was lost, the same message is sent with the same key, and is not stored twice. */
+  /** A retry of the same message reuses its idempotency key, so a lost response causes no duplicate. */
   const attempt = useRef({ text: "", key: "" });
   const send = async () => {
     const body = {
@@ -64,7 +64,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
     setHeaders(headers.map((header, at) => at === index ? { ...header, ...change } : header));
   return (
     <Dialog
-      title={original === null ? `Send a message to ${topic}` : "Send this message again"}
+      title={original === null ? `Send a message to ${topic}` : "Resend this message"}
       action={stored === null ? "Send" : "Send another"}
       isDone={stored !== null}
       onClose={onClose}
@@ -80,7 +80,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
           <Field label="Partition">
             <Select
               options={[
-                ["", "By the key"],
+                ["", "By key"],
                 ...Array.from({ length: partitionCount }, (_, at) => `${at}`),
               ]}
               value={partition}
@@ -102,7 +102,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
             />
           )
           : <input disabled aria-label="Value" value={fixed} />}
-        <small>{fixed === null ? hintFor(value as string) : "It is sent as it is."}</small>
+        <small>{fixed === null ? hintFor(value as string) : "The value is sent unchanged."}</small>
       </Field>
       <fieldset class="headers">
         <legend>Headers</legend>
@@ -110,14 +110,14 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
           <div class="header" key={index}>
             <Input
               class="mono"
-              aria-label="Name of the header"
+              aria-label="Header name"
               placeholder="name"
               value={name}
               onText={(name) => setHeader(index, { name })}
             />
             <Input
               class="mono"
-              aria-label="Value of the header"
+              aria-label="Header value"
               placeholder="value"
               disabled={typeof value === "object" && value !== null}
               value={typeof value === "string" ? value : value === null ? "" : "bytes"}
@@ -126,7 +126,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
             <button
               type="button"
               class="plain icon-only"
-              aria-label={`Remove the header ${name}`}
+              aria-label={`Remove header ${name}`}
               onClick={() => setHeaders(headers.filter((_, at) => at !== index))}
             >
               <Icon name="close" />
@@ -142,10 +142,10 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
         </button>
       </fieldset>
       {stored !== null && (
-        <Remark>
+        <Notice>
           Stored in partition {stored.partition} at offset{" "}
-          {count(stored.offset)}, on a majority of the replicas.
-        </Remark>
+          {count(stored.offset)}, acknowledged by a majority of the replicas.
+        </Notice>
       )}
     </Dialog>
   );
@@ -155,16 +155,16 @@ function randomKey(): string {
   return crypto.getRandomValues(new Uint8Array(16)).toHex();
 }
 
-/** What stands for a value that can't be edited; `null`: it can. */
+/** Returns the placeholder for a value that is not editable, or `null` if it is editable. */
 function fixedText(value: Bytes | null): string | null {
   if (value === null) return "no value";
   if (typeof value !== "string") return "bytes";
-  return value.length > TEXT_CHARACTERS_MAX ? "a long text" : null;
+  return value.length > TEXT_CHARACTERS_MAX ? "too large to edit" : null;
 }
 
 function hintFor(value: string): string {
-  if (!/^\s*[[{]/.test(value)) return "Any text, or JSON.";
+  if (!/^\s*[[{]/.test(value)) return "Plain text or JSON.";
   return objectOf(value) === undefined
-    ? "This isn't valid JSON. It is sent as text."
+    ? "Invalid JSON. It will be sent as plain text."
     : "Valid JSON.";
 }

@@ -1,5 +1,5 @@
 /**
- * Where to begin in a topic, and which of its messages to show.
+ * The toolbar of the message browser.
  *
  * @module
  */
@@ -9,17 +9,17 @@ import { useState } from "preact/hooks";
 import { Icon, Input, SearchField, Select } from "../ui/mod.ts";
 import type { Start, View } from "./message_window.ts";
 
-/** The API knows these operators. */
+/** A field condition, with the operators that the API supports. */
 const CONDITION = /^[^=!<>]+(=|!=|<=|>=|<|>).+$/s;
 
-/** What the toolbar changes. */
+/** Props of {@link Toolbar}. */
 export interface ToolbarProps {
   view: View;
   partitionCount: number;
   onChange: (change: Partial<View>) => void;
 }
 
-/** See above. */
+/** Controls for the start position, the partition and the filters. */
 export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.Element {
   const { fields, filter, partition, start } = view;
   return (
@@ -39,7 +39,7 @@ export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.E
         />
       )}
       <SearchField
-        label="Find in keys and values"
+        label="Search keys and values"
         value={filter}
         onChange={(filter) => onChange({ filter })}
       />
@@ -63,14 +63,14 @@ export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.E
 const START_LABELS: readonly (readonly [Start["at"], string])[] = [
   ["newest", "Newest"],
   ["oldest", "Oldest"],
-  ["time", "From a time"],
-  ["offset", "From an offset"],
+  ["time", "From timestamp"],
+  ["offset", "From offset"],
 ];
 
 function StartField(
   { onChange, start }: { start: Start; onChange: (start: Start) => void },
 ): JSX.Element {
-  /** Chosen, but its value is not there yet. */
+  /** The selected kind of start, while its timestamp or offset is still missing. */
   const [pending, setPending] = useState<Start["at"] | null>(null);
   const at = pending ?? start.at;
   const choose = (at: Start["at"]) => {
@@ -83,7 +83,7 @@ function StartField(
   };
   return (
     <span class="start">
-      <Select label="Begin with" options={START_LABELS} value={at} onChange={choose} />
+      <Select label="Start position" options={START_LABELS} value={at} onChange={choose} />
       {at === "time" && (
         <TimeField
           time={start.at === "time" ? start.time : ""}
@@ -95,7 +95,7 @@ function StartField(
           type="number"
           min={0}
           placeholder="Offset"
-          aria-label="Offset to begin with"
+          aria-label="Start offset"
           value={start.at === "offset" ? start.offset : ""}
           onChange={({ currentTarget: { value } }) =>
             value !== "" && done({ at, offset: Math.max(0, Math.floor(Number(value))) })}
@@ -105,11 +105,11 @@ function StartField(
   );
 }
 
-/** @param time "": none yet. */
+/** @param time An ISO timestamp, or an empty string if none is set. */
 function TimeField(
   { onChange, time }: { time: string; onChange: (time: string) => void },
 ): JSX.Element {
-  /** What the field has, and the time that it was told with it. It forgets half a number if it gets any other text. */
+  /** The input's text, and the time last reported for it. Setting any other text would discard partial input. */
   const [own, setOwn] = useState({ text: "", time: "" });
   const change = (text: string) => {
     const next = text === "" ? time : new Date(text).toISOString();
@@ -121,14 +121,14 @@ function TimeField(
       type="datetime-local"
       step={1}
       max="9999-12-31T23:59:59"
-      aria-label="Time to begin with"
+      aria-label="Start time"
       value={time === own.time ? own.text : localTime(time)}
       onChange={({ currentTarget }) => change(currentTarget.value)}
     />
   );
 }
 
-/** A time as the browser's field wants it, which has no time zone. */
+/** Formats a timestamp for a `datetime-local` input, which has no time zone. */
 function localTime(text: string): string {
   const date = new Date(text);
   return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
@@ -136,12 +136,12 @@ function localTime(text: string): string {
 
 function ConditionField({ onAdd }: { onAdd: (condition: string) => void }): JSX.Element {
   const [text, setText] = useState("");
-  const [isWrong, setWrong] = useState(false);
+  const [isInvalid, setInvalid] = useState(false);
   const add = (event: Event) => {
     event.preventDefault();
     const condition = text.trim();
     if (condition === "") return;
-    setWrong(!CONDITION.test(condition));
+    setInvalid(!CONDITION.test(condition));
     if (!CONDITION.test(condition)) return;
     onAdd(condition);
     setText("");
@@ -149,10 +149,10 @@ function ConditionField({ onAdd }: { onAdd: (condition: string) => void }): JSX.
   return (
     <form class="condition" onSubmit={add}>
       <Input
-        aria-label="Condition for a field in JSON"
-        aria-invalid={isWrong}
+        aria-label="JSON field condition"
+        aria-invalid={isInvalid}
         placeholder="field=value"
-        title="A condition for a field of values in JSON, such as level=error or user.age>30. Enter adds it."
+        title="Filter JSON values by a field, such as level=error or user.age>30. Press Enter to add the condition."
         value={text}
         onText={setText}
       />

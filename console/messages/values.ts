@@ -1,5 +1,5 @@
 /**
- * Values of messages as text, JSON or hex.
+ * Formats message values as text, JSON or hex.
  *
  * @module
  */
@@ -9,34 +9,34 @@ import type { Bytes } from "../api/mod.ts";
 import { count } from "../ui/format.ts";
 
 const ENCODER = new TextEncoder();
-/** Bytes that a line shows. */
+/** Number of bytes in the preview of a binary value. */
 const PREVIEW_BYTES = 24;
-/** Bytes that a hex view shows. */
+/** Maximum number of bytes in a hex dump. */
 const HEX_BYTES_MAX = 15 * 1024;
-/** Characters of a text that are shown or edited. The browser would stand still for some of the longest ones. */
+/** Maximum number of characters to show or edit. The largest values would freeze the browser. */
 export const TEXT_CHARACTERS_MAX = 100_000;
-/** So many fit on a phone. */
+/** Bytes per line of a hex dump. Eight fit on a phone. */
 const HEX_COLUMNS = 8;
-/** Values longer than this are not parsed: the browser would stand still. */
+/** Longer values are not parsed, because that would freeze the browser. */
 const JSON_CHARACTERS_MAX = 2_000_000;
-/** ⛔ Values that are nested more deeply are shown as text. Otherwise one of them fills the stack, and hides the whole topic. */
+/** ⛔ Deeper values are shown as text. Otherwise one value could overflow the stack and break the topic's page. */
 const JSON_DEPTH_MAX = 100;
 
-/** Number of a value's bytes. */
+/** Returns the size of a value in bytes. */
 export function lengthOf(value: Bytes): number {
   if (typeof value === "string") return ENCODER.encode(value).length;
   const { base64 } = value;
   return 3 * base64.length / 4 - (base64.endsWith("==") ? 2 : base64.endsWith("=") ? 1 : 0);
 }
 
-/** The first bytes of a value: as many as `length`, a multiple of three, if there are so many. */
+/** Returns up to `length` bytes from the start of a value. `length` must be a multiple of three. */
 function firstBytes(value: Bytes, length: number): Uint8Array {
   if (typeof value === "string") return ENCODER.encode(value.slice(0, length)).subarray(0, length);
   const start = atob(value.base64.slice(0, 4 * length / 3));
   return Uint8Array.from(start, (character) => character.charCodeAt(0));
 }
 
-/** Returns the object or list that a value is in JSON; `undefined` if it is none. */
+/** Parses a value as a JSON object or array. Returns `undefined` if it is neither. */
 export function objectOf(value: Bytes | null): object | undefined {
   if (typeof value !== "string" || value.length > JSON_CHARACTERS_MAX) return undefined;
   if (!/^\s*[[{]/.test(value)) return undefined;
@@ -53,13 +53,13 @@ function isDeeperThan(depth: number, json: unknown): boolean {
   return depth === 0 || Object.values(json).some((member) => isDeeperThan(depth - 1, member));
 }
 
-/** Number of values in parsed JSON, with those inside of others. */
+/** Counts the values in parsed JSON, including nested ones. */
 export function countValues(json: unknown): number {
   if (typeof json !== "object" || json === null) return 1;
   return Object.values(json).reduce<number>((sum, member) => sum + countValues(member), 1);
 }
 
-/** One line of a value, for lists: no more than `length` characters. */
+/** Returns a one-line preview of a value, with at most `length` characters. */
 export function preview(value: Bytes, length: number): string {
   if (typeof value !== "string") {
     const start = hexOf(firstBytes(value, PREVIEW_BYTES));
@@ -72,7 +72,7 @@ function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }
 
-/** A text as far as it can be shown. */
+/** Truncates a string to the display limit. */
 export function shownText(text: string): string {
   const more = text.length - TEXT_CHARACTERS_MAX;
   return more <= 0
@@ -80,7 +80,7 @@ export function shownText(text: string): string {
     : `${text.slice(0, TEXT_CHARACTERS_MAX)}\n… ${count(more)} more characters`;
 }
 
-/** Lines with offset, hex digits and characters. */
+/** Returns a hex dump with offsets, hex digits and ASCII characters. */
 export function hexDump(value: Bytes): string {
   const bytes = firstBytes(value, HEX_BYTES_MAX);
   const lines: string[] = [];

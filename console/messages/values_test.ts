@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { countValues, hexDump, lengthOf, preview } from "./values.ts";
 
-Deno.test("preview() and hexDump() show the first bytes, and how many more there are", () => {
+Deno.test("preview() and hexDump() show the first bytes, and the number of remaining bytes", () => {
   for (const length of [0, 1, 2, 3, 23, 24, 25, 26, 100, 20_000]) {
     const bytes = new Uint8Array(length).fill(0xff);
     const value = { base64: bytes.toBase64() };
@@ -15,6 +15,6 @@ Deno.test("preview() and hexDump() show the first bytes, and how many more there
   assert.match(hexDump("é"), /^000000 {2}c3 a9/);
 });
 
-Deno.test("countValues() counts lists and objects with what is in them", () => {
+Deno.test("countValues() counts arrays, objects and their nested values", () => {
   assert.equal(countValues({ id: 7, items: [{ a: null }, []] }), 6);
 });

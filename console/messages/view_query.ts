@@ -1,5 +1,5 @@
 /**
- * What is shown of a topic, as the query of the page's address.
+ * Encodes a message view in the URL's query string.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { Message } from "../api/mod.ts";
 import { linkTo, type RouteQuery } from "../ui/route.ts";
 import type { Start, View } from "./message_window.ts";
 
-/** Reads what an address asks for. Values that make no sense are left out. */
+/** Parses a view from a query string. Ignores invalid values. */
 export function viewOf(topic: string, query: URLSearchParams): View {
   return {
     topic,
@@ -24,7 +24,7 @@ export function queryOf({ fields, filter, partition, start }: Omit<View, "topic"
   return { partition: partition ?? undefined, from: startText(start), filter, field: fields };
 }
 
-/** The address that shows one message, and those behind it. */
+/** Returns the URL that opens a message, with the following messages listed. */
 export function linkToMessage(topic: string, { offset, partition }: Message): string {
   return linkTo(["topics", topic], { partition, from: offset, open: 1 });
 }

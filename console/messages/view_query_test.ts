@@ -3,7 +3,7 @@ import { linkTo, parseRoute } from "../ui/route.ts";
 import type { Start } from "./message_window.ts";
 import { queryOf, viewOf } from "./view_query.ts";
 
-Deno.test("viewOf() reads from an address what queryOf() has put there", () => {
+Deno.test("viewOf() parses the output of queryOf()", () => {
   const starts: Start[] = [
     { at: "newest" },
     { at: "oldest" },
@@ -17,7 +17,7 @@ Deno.test("viewOf() reads from an address what queryOf() has put there", () => {
   }
 });
 
-Deno.test("viewOf() shows the newest messages if an address makes no sense", () => {
+Deno.test("viewOf() defaults to the newest messages for an invalid query", () => {
   const view = viewOf("logs", new URLSearchParams("from=yesterday&partition=x"));
   assert.deepEqual([view.start, view.partition], [{ at: "newest" }, null]);
 });

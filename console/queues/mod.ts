@@ -1,5 +1,5 @@
 /**
- * Queues: what waits, who works on what, and what to do with dead letters.
+ * Queue pages: backlog, workers, pending messages and dead letters.
  *
  * @module
  */

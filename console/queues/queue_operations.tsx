@@ -1,5 +1,5 @@
 /**
- * Purge, seek, and the dead letters on a queue's page.
+ * The purge, seek and dead-letter controls of the queue page.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import {
   Dialog,
   Field,
   linkTo,
-  Remark,
+  Notice,
   Select,
   Table,
   useDryRun,
@@ -34,7 +34,7 @@ const REFRESH_MS = 10_000;
 
 interface Props {
   readonly queue: QueueDetails;
-  /** The queue may have changed. */
+  /** Called when the queue may have changed. */
   readonly onChange: () => void;
 }
 
@@ -42,7 +42,7 @@ function pathOf({ name, topic }: QueueDetails, ...more: string[]): string[] {
   return ["topics", topic, "queues", name, ...more];
 }
 
-/** The buttons for purge and seek, with their dialogs. */
+/** The purge and seek buttons, with their dialogs. */
 export function QueueActions({ onChange, queue }: Props): JSX.Element {
   const [open, setOpen] = useState<"purge" | "seek" | null>(null);
   const close = () => {
@@ -61,15 +61,15 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
       {open === "purge" && (
         <Dialog
           title={`Purge ${queue.name}?`}
-          action="Purge the queue"
+          action="Purge queue"
           isDangerous
           onClose={close}
           onSubmit={purge}
         >
           <p>
-            This drops{" "}
-            {counted(queue.waiting + queue.delayed, "waiting or delayed job")}. Workers keep the
-            jobs that they have. Dead letters and the topic don't change.
+            This discards{" "}
+            {counted(queue.waiting + queue.delayed, "available or delayed message")}. In-flight
+            messages, dead deadLetters and the topic are not affected.
           </p>
         </Dialog>
       )}
@@ -79,7 +79,7 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
 
 function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => void }): JSX.Element {
   const [partition, setPartition] = useState("");
-  const { fields, position } = usePosition("Continue from", ["earliest", "latest"]);
+  const { fields, position } = usePosition("Seek to", ["earliest", "latest"]);
   const body = position && { ...position, ...partition !== "" && { partition: Number(partition) } };
   const path = apiPath(pathOf(queue, "seek"));
   const preview = useDryRun<QueueChanges>(path, body);
@@ -89,8 +89,8 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
   };
   return (
     <Dialog
-      title={`Move ${queue.name}`}
-      action="Move the queue"
+      title={`Seek ${queue.name}`}
+      action="Seek queue"
       isDangerous
       isDisabled={preview.value === null}
       onClose={onClose}
@@ -107,10 +107,10 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
       )}
       {fields}
       <p>
-        Earlier jobs count as finished. All later messages are new jobs, also finished ones. Workers
-        lose their leases.
+        Earlier messages count as acknowledged. All later messages become available, even if they
+        were acknowledged. All leases are revoked.
       </p>
-      {preview.problem !== null && <Remark isWarning>{preview.problem}</Remark>}
+      {preview.problem !== null && <Notice isWarning>{preview.problem}</Notice>}
       {preview.value !== null && <Table columns={CHANGE_COLUMNS} rows={preview.value.changes} />}
     </Dialog>
   );
@@ -118,18 +118,18 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
 
 const CHANGE_COLUMNS: readonly Column<QueueChanges["changes"][number]>[] = [
   ["Partition", ({ partition }) => partition, "number"],
-  ["First unfinished", ({ from }) => count(from), "number"],
-  ["Then", ({ to }) => count(to), "number"],
+  ["Current start offset", ({ from }) => count(from), "number"],
+  ["New start offset", ({ to }) => count(to), "number"],
 ];
 
-/** One page of the dead letters, each with a button that sends it back. */
+/** Shows one page of dead letters, each with a redrive button. */
 export function DeadLetters({ onChange, queue }: Props): JSX.Element {
   const [from, setFrom] = useState(0);
   const page = usePolled<DeadLetterPage>(
     apiPath(pathOf(queue, "dead-letters"), { from }),
     REFRESH_MS,
   );
-  const [chosen, choose] = useState<DeadLetter | null>(null);
+  const [selected, choose] = useState<DeadLetter | null>(null);
   const close = () => {
     choose(null);
     page.refresh();
@@ -141,24 +141,24 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     });
     close();
   };
-  const { letters = [], next = null, topic = "" } = page.value ?? {};
+  const { deadLetters = [], next = null, topic = "" } = page.value ?? {};
   return (
     <>
-      <h2>Dead letters</h2>
-      {page.error !== null && <Remark isWarning>{page.error.message}</Remark>}
-      <Table kind="jobs" columns={deadLetterColumns(topic, choose)} rows={letters} />
+      <h2>Dead deadLetters</h2>
+      {page.error !== null && <Notice isWarning>{page.error.message}</Notice>}
+      <Table kind="jobs" columns={deadLetterColumns(topic, choose)} rows={deadLetters} />
       <div class="queue-actions">
         {from > 0 && <button type="button" onClick={() => setFrom(0)}>Oldest</button>}
         {next !== null && <button type="button" onClick={() => setFrom(next)}>Newer</button>}
       </div>
-      {chosen !== null && (
+      {selected !== null && (
         <Dialog
-          title={`Send message ${chosen.partition}/${chosen.offset} back?`}
-          action="Send it back"
+          title={`Redrive message ${selected.partition}/${selected.offset}?`}
+          action="Redrive message"
           onClose={close}
-          onSubmit={() => redriveMessages(chosen)}
+          onSubmit={() => redriveMessages(selected)}
         >
-          <p>It waits again, with all its attempts. Other queues don't get it again.</p>
+          <p>Only this queue redelivers the message. Its delivery count is reset.</p>
         </Dialog>
       )}
     </>
@@ -167,7 +167,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
 
 function deadLetterColumns(
   topic: string,
-  choose: (letter: DeadLetter) => void,
+  choose: (deadLetter: DeadLetter) => void,
 ): Column<DeadLetter>[] {
   const now = new Date();
   const link = ({ deadLetterOffset }: DeadLetter) => (
@@ -176,14 +176,14 @@ function deadLetterColumns(
     </a>
   );
   return [
-    ["Letter", link],
+    ["ID", link],
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["Reason", ({ reason }) => reason],
     ["Attempts", ({ attempts }) => count(attempts), "number"],
-    ["Written", ({ time }) => time === null ? "" : ago(new Date(time), now), "quiet"],
+    ["Time", ({ time }) => time === null ? "" : ago(new Date(time), now), "quiet"],
     [
       "Action",
-      (letter) => <button type="button" onClick={() => choose(letter)}>Send back…</button>,
+      (deadLetter) => <button type="button" onClick={() => choose(deadLetter)}>Redrive…</button>,
     ],
   ];
 }

@@ -1,5 +1,5 @@
 /**
- * One queue: who has jobs, and the first ones that aren't finished.
+ * The page of one queue.
  *
  * @module
  */
@@ -14,24 +14,24 @@ import {
   request,
   usePolled,
 } from "../api/mod.ts";
-import { ago, type Column, count, Dialog, ItemPage, linkTo, Remark, Table } from "../ui/mod.ts";
+import { ago, type Column, count, Dialog, ItemPage, linkTo, Notice, Table } from "../ui/mod.ts";
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
-import { remarksOf } from "./queues_page.tsx";
+import { warningsOf } from "./queues_page.tsx";
 
 const REFRESH_MS = 3000;
 
-/** What a dialog is about. */
+/** The message and action of the open dialog. */
 interface Choice {
   readonly job: PendingMessage;
   readonly action: "release" | "reject";
 }
 
-/** See above. */
+/** Shows a queue's counts, workers, oldest pending messages and dead letters. */
 export function QueuePage({ name, topic }: { name: string; topic: string }): JSX.Element {
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
   const listed = usePolled<PendingMessages>(apiPath([...path, "jobs"]), REFRESH_MS);
-  const [chosen, choose] = useState<Choice | null>(null);
+  const [selected, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
     polled.refresh();
@@ -47,21 +47,21 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     <ItemPage name={name} polled={polled} list="queues" summary={() => `of ${topic}`}>
       {(queue) => (
         <div class="scroll queue">
-          {remarksOf(queue).map((text) => <Remark key={text} isWarning>{text}</Remark>)}
+          {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
           <Table columns={NUMBER_COLUMNS} rows={[queue]} />
           <QueueActions queue={queue} onChange={close} />
           {queue.workers.length > 0 && <h2>Workers</h2>}
           {queue.workers.length > 0 && <Table columns={WORKER_COLUMNS} rows={queue.workers} />}
-          <h2>The first jobs that aren't finished</h2>
-          {listed.error !== null && <Remark isWarning>{listed.error.message}</Remark>}
+          <h2>Oldest pending messages</h2>
+          {listed.error !== null && <Notice isWarning>{listed.error.message}</Notice>}
           <Table kind="jobs" columns={jobColumns(topic, choose)} rows={listed.value?.jobs ?? []} />
           {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
-          {chosen !== null && (
+          {selected !== null && (
             <JobDialog
-              chosen={chosen}
+              selected={selected}
               queue={queue}
               onClose={close}
-              onSubmit={() => decide(chosen)}
+              onSubmit={() => decide(selected)}
             />
           )}
         </div>
@@ -71,16 +71,16 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
 }
 
 const NUMBER_COLUMNS: readonly Column<QueueDetails>[] = [
-  ["Waiting", ({ waiting }) => count(waiting), "number"],
-  ["Taken", ({ taken }) => count(taken), "number"],
+  ["Available", ({ waiting }) => count(waiting), "number"],
+  ["In flight", ({ leaseWarning }) => count(leaseWarning), "number"],
   ["Delayed", ({ delayed }) => count(delayed), "number"],
   ["Retried", ({ retried }) => count(retried), "number"],
-  ["Dead letters", ({ deadLetters, dying }) => count(deadLetters + dying), "number"],
+  ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
 ];
 
 const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
   ["Worker", ({ worker }) => worker || "unknown"],
-  ["Taken", ({ taken }) => count(taken), "number"],
+  ["In flight", ({ leaseWarning }) => count(leaseWarning), "number"],
 ];
 
 function jobColumns(topic: string, choose: (choice: Choice) => void): Column<PendingMessage>[] {
@@ -91,7 +91,11 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
     </a>
   );
   const stateOf = ({ dueTime, state, worker }: PendingMessage) =>
-    dueTime !== null ? `due ${ago(new Date(dueTime), now)}` : worker ? `taken by ${worker}` : state;
+    dueTime !== null
+      ? `due ${ago(new Date(dueTime), now)}`
+      : worker
+      ? `acquired by ${worker}`
+      : state;
   const actions = (job: PendingMessage) => (
     <>
       {job.state !== "waiting" && (
@@ -102,7 +106,7 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
           Release…
         </button>
       )}
-      <button type="button" onClick={() => choose({ job, action: "reject" })}>Put aside…</button>
+      <button type="button" onClick={() => choose({ job, action: "reject" })}>Reject…</button>
     </>
   );
   return [
@@ -110,43 +114,47 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["State", stateOf],
     ["Failed attempts", ({ attempts }) => count(attempts), "number"],
-    ["Written", ({ time }) => time === null ? "" : ago(new Date(time), now), "quiet"],
+    ["Produced", ({ time }) => time === null ? "" : ago(new Date(time), now), "quiet"],
     ["Action", actions],
   ];
 }
 
 function JobDialog(
-  { chosen: { action, job }, queue, ...ends }: {
-    chosen: Choice;
+  { selected: { action, job }, queue, ...ends }: {
+    selected: Choice;
     queue: QueueDetails;
     onClose: () => void;
     onSubmit: () => Promise<void>;
   },
 ): JSX.Element {
   const message = `message ${job.partition}/${job.offset}`;
-  const letters = queue.settings.find(({ name }) => name === "errors.deadletterqueue.topic.name")
+  const deadLetterTopic = queue.settings.find(({ name }) =>
+    name === "errors.deadletterqueue.topic.name"
+  )
     ?.value;
-  const taken = job.state === "taken" && <p>Its worker loses it, and that attempt counts.</p>;
+  const leaseWarning = job.state === "leaseWarning" && (
+    <p>The lease is revoked. This counts as a failed delivery attempt.</p>
+  );
   return action === "release"
     ? (
-      <Dialog title={`Release ${message}?`} action="Release it" {...ends}>
-        <p>The next worker gets it at once.</p>
-        {taken}
+      <Dialog title={`Release ${message}?`} action="Release message" {...ends}>
+        <p>The message becomes available for delivery immediately.</p>
+        {leaseWarning}
       </Dialog>
     )
     : (
       <Dialog
-        title={`Put ${message} aside?`}
-        action="Put it aside"
-        isDangerous={!letters}
+        title={`Reject ${message}?`}
+        action="Reject message"
+        isDangerous={!deadLetterTopic}
         {...ends}
       >
         <p>
-          {letters
-            ? `It goes to the dead letters in ${letters}, from where you can send it back.`
-            : "This queue has no dead letters: the job counts as finished, and is never done."}
+          {deadLetterTopic
+            ? `The message is dead-lettered to ${deadLetterTopic}. You can redrive it later.`
+            : "This queue has no dead-letter topic, so the message will never be delivered again."}
         </p>
-        {taken}
+        {leaseWarning}
       </Dialog>
     );
 }

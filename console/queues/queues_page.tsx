@@ -1,5 +1,5 @@
 /**
- * The queues, by topic and name.
+ * The list of queues.
  *
  * @module
  */
@@ -29,16 +29,16 @@ import {
 
 const REFRESH_MS = 3000;
 
-/** What a dialog is about. */
+/** The queue and action of the open dialog. */
 interface Choice {
   readonly queue: Queue;
   readonly action: "redrive" | "delete";
 }
 
-/** See above. */
+/** Lists the queues, ordered by topic and name. */
 export function QueuesPage(): JSX.Element {
   const polled = usePolled<QueuePage>(apiPath(["queues"], { limit: 1000 }), REFRESH_MS);
-  const [chosen, choose] = useState<Choice | null>(null);
+  const [selected, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
     polled.refresh();
@@ -55,7 +55,7 @@ export function QueuesPage(): JSX.Element {
           {queues.length === 0
             ? (
               <Empty title="No queues yet">
-                <p>A queue appears when its first worker takes a job, or a share group reads.</p>
+                <p>A queue appears when a worker or a share group first consumes from a topic.</p>
               </Empty>
             )
             : (
@@ -63,13 +63,13 @@ export function QueuesPage(): JSX.Element {
                 <Table kind="queues" columns={columnsOf(choose)} rows={queues} />
               </div>
             )}
-          {chosen?.action === "redrive" && (
+          {selected?.action === "redrive" && (
             <RedriveDialog
-              queue={chosen.queue}
+              queue={selected.queue}
               onClose={close}
             />
           )}
-          {chosen?.action === "delete" && <DeleteDialog queue={chosen.queue} onClose={close} />}
+          {selected?.action === "delete" && <DeleteDialog queue={selected.queue} onClose={close} />}
         </>
       )}
     </ItemPage>
@@ -84,7 +84,7 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
           type="button"
           onClick={() => choose({ queue, action: "redrive" })}
         >
-          Send back…
+          Redrive…
         </button>
       )}
       <button type="button" onClick={() => choose({ queue, action: "delete" })}>Delete…</button>
@@ -94,15 +94,15 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
     ["Queue", (queue) => (
       <>
         <a href={linkTo(["queues", queue.topic, queue.name])}>{queue.name}</a>
-        <span class="quiet">{remarksOf(queue).map((text) => ` · ${text}`)}</span>
+        <span class="quiet">{warningsOf(queue).map((text) => ` · ${text}`)}</span>
       </>
     )],
     ["Topic", ({ topic }) => <a href={linkTo(["topics", topic])}>{topic}</a>],
-    ["Waiting", ({ waiting }) => count(waiting), "number"],
-    ["Taken", ({ taken }) => count(taken), "number"],
+    ["Available", ({ waiting }) => count(waiting), "number"],
+    ["In flight", ({ acquired }) => count(acquired), "number"],
     ["Delayed", ({ delayed }) => count(delayed), "number"],
     ["Retried", ({ retried }) => count(retried), "number"],
-    ["Dead letters", ({ deadLetters, dying }) => count(deadLetters + dying), "number"],
+    ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
     [
       "Oldest",
       ({ oldestTime }) =>
@@ -113,14 +113,14 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
   ];
 }
 
-/** What is wrong with the queue. */
-export function remarksOf(
-  { isFull, lost, problem, unavailablePartitions: silent }: Queue,
+/** Returns the queue's warnings. */
+export function warningsOf(
+  { isFull, lost, problem, unavailablePartitions: unavailableCount }: Queue,
 ): string[] {
   return [
-    silent > 0 && `without ${counted(silent, "partition")}`,
-    isFull && "too many are delayed: newer messages wait",
-    lost > 0 && `${count(lost)} deleted unfinished`,
+    unavailableCount > 0 && `${counted(unavailableCount, "partition")} unavailable`,
+    isFull && "too many delayed messages; newer messages are blocked",
+    lost > 0 && `${count(lost)} deleted before acknowledgement`,
     problem,
   ].flatMap((text) => text || []);
 }
@@ -137,23 +137,24 @@ function RedriveDialog(
   const send = async () => {
     const path = apiPath(["topics", topic, "queues", name, "redrive"]);
     const result = await request<RedriveResult>(path, { method: "POST" });
-    if (result.left + result.deleted === 0) onClose();
+    if (result.remaining + result.deleted === 0) onClose();
     else setRest(result);
   };
   return (
     <Dialog
-      title={`Send ${counted(deadLetters, "dead letter")} back to ${name}?`}
-      action="Send them back"
+      title={`Redrive ${counted(deadLetters, "dead letter")} to ${name}?`}
+      action="Redrive all"
       isDone={rest !== null}
-      isDisabled={rest?.left === 0}
+      isDisabled={rest?.remaining === 0}
       onClose={onClose}
       onSubmit={send}
     >
-      <p>Their messages wait again, with all their attempts. Other queues don't get them again.</p>
+      <p>Only this queue redelivers the messages. Their delivery count is reset.</p>
       {rest !== null && (
         <p role="status">
-          {count(rest.sent)} were sent back, and {count(rest.deleted)} can't be any more.
-          {rest.left > 0 && ` ${count(rest.left)} are left: send them when workers have made room.`}
+          {count(rest.redriven)} redriven, {count(rest.deleted)} already deleted.
+          {rest.remaining > 0 &&
+            ` ${count(rest.remaining)} remaining: retry when the queue has capacity.`}
         </p>
       )}
     </Dialog>
@@ -167,14 +168,14 @@ function DeleteDialog({ onClose, queue: { name, topic } }: DialogProps): JSX.Ele
   };
   return (
     <Dialog
-      title={`Delete ${name} of ${topic}?`}
-      action="Delete the queue"
+      title={`Delete queue ${name} of ${topic}?`}
+      action="Delete queue"
       isDangerous
       onClose={onClose}
       onSubmit={remove}
     >
       <p>
-        The topic keeps its messages. Workers get an error until you create the queue again, with
+        The topic retains its messages. Workers receive errors until you recreate the queue with
         {" "}
         <code>walrus cli queues set</code>.
       </p>

@@ -1,5 +1,5 @@
 /**
- * Asks who one is.
+ * The login page.
  *
  * @module
  */
@@ -7,10 +7,10 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { apiPath, asRequestError, request } from "../api/mod.ts";
-import { Field, Input, Remark } from "../ui/mod.ts";
+import { Field, Input, Notice } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
-/** See above. */
+/** Prompts for a user name and password, and creates a session. */
 export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
@@ -32,7 +32,7 @@ export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Eleme
       <form onSubmit={logIn}>
         <Logo />
         <h1>Log in to Walrus</h1>
-        <Field label="User" hint="Empty for the cluster's own password.">
+        <Field label="User" hint="Leave empty to log in with the cluster password.">
           <Input
             name="username"
             autocomplete="username"
@@ -52,7 +52,7 @@ export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Eleme
             onText={setPassword}
           />
         </Field>
-        {problem !== null && <Remark isWarning>{problem}</Remark>}
+        {problem !== null && <Notice isWarning>{problem}</Notice>}
         <button type="submit" class="primary" disabled={isBusy}>Log in</button>
       </form>
     </main>

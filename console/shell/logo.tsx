@@ -1,12 +1,12 @@
 /**
- * The mark of Walrus.
+ * The Walrus logo.
  *
  * @module
  */
 
 import type { JSX } from "preact";
 
-/** A walrus from the front: a head with two tusks. */
+/** A walrus head with two tusks, as inline SVG. */
 export function Logo(): JSX.Element {
   return (
     <svg class="logo" viewBox="0 0 24 24" aria-hidden="true">

@@ -1,5 +1,5 @@
 /**
- * What is around every page of the console.
+ * The application shell: navigation, cluster health and the login page.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What is around every page: where one can go, and whether the cluster is well.
+ * The layout around every page.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import "./shell.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { Cluster, Polled } from "../api/mod.ts";
-import { count, Icon, type IconName, linkTo, problemText, Remark, timeOfDay } from "../ui/mod.ts";
+import { count, Icon, type IconName, linkTo, Notice, problemText, timeOfDay } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
-const PLACES: readonly (readonly [path: string, label: string, icon: IconName])[] = [
+const SECTIONS: readonly (readonly [path: string, label: string, icon: IconName])[] = [
   ["topics", "Topics", "topics"],
   ["groups", "Groups", "groups"],
   ["queues", "Queues", "queues"],
@@ -20,24 +20,24 @@ const PLACES: readonly (readonly [path: string, label: string, icon: IconName])[
   ["users", "Users", "users"],
 ];
 
-/** See above. */
+/** Renders the sidebar with navigation and cluster health, and the current page. */
 export function Shell(
-  { children, cluster, onLogIn, onLogOut, place, title, user }: {
+  { children, cluster, onLogIn, onLogOut, section, title, user }: {
     children: ComponentChildren;
     cluster: Polled<Cluster>;
-    /** `null`: nobody has logged in. */
+    /** `null` if the user is not logged in. */
     user: string | null;
-    /** `null`: there is no reason to. */
+    /** `null` hides the login button. */
     onLogIn: (() => void) | null;
     onLogOut: () => void;
-    /** The first part of the address. */
-    place: string;
-    /** What the tab is called. */
+    /** First segment of the route. */
+    section: string;
+    /** Title of the browser tab. */
     title: string;
   },
 ): JSX.Element {
   const main = useRef<HTMLElement>(null);
-  // What is behind `#` in the address is a page of the console.
+  // The URL fragment holds the route, so the skip link must move the focus without navigating.
   const skip = (event: Event) => {
     event.preventDefault();
     main.current?.focus();
@@ -47,15 +47,15 @@ export function Shell(
   }, [title]);
   return (
     <>
-      <a class="skip" href="#main" onClick={skip}>Skip to the content</a>
+      <a class="skip" href="#main" onClick={skip}>Skip to content</a>
       <nav class="sidebar" aria-label="Main">
         <a class="brand" href={linkTo(["topics"])}>
           <Logo />Walrus
         </a>
         <ul>
-          {PLACES.map(([path, label, icon]) => (
+          {SECTIONS.map(([path, label, icon]) => (
             <li key={path}>
-              <a href={linkTo([path])} aria-current={path === place ? "page" : undefined}>
+              <a href={linkTo([path])} aria-current={path === section ? "page" : undefined}>
                 <Icon name={icon} />
                 <span>{label}</span>
               </a>
@@ -87,10 +87,10 @@ export function Shell(
 
 function Health({ cluster: { error, value } }: { cluster: Polled<Cluster> }): JSX.Element {
   if (error?.code === "unreachable") {
-    return <p class="health bad" role="alert">This node doesn't answer</p>;
+    return <p class="health bad" role="alert">This node is not responding</p>;
   }
   if (value === null) return <p class="health" />;
-  if (error !== null) return <p class="health bad" role="alert">This is not up to date</p>;
+  if (error !== null) return <p class="health bad" role="alert">Status is out of date</p>;
   const problems = value.problems.filter(({ severity }) => severity !== "note");
   const isBad = problems.some(({ severity }) => severity === "error");
   return (
@@ -98,13 +98,13 @@ function Health({ cluster: { error, value } }: { cluster: Polled<Cluster> }): JS
       class={`health ${problems.length === 0 ? "good" : isBad ? "bad" : "warning"}`}
       href={linkTo(["cluster"])}
     >
-      <span>{problems.length === 0 ? "All is well" : problemText(problems[0]!)}</span>
+      <span>{problems.length === 0 ? "Healthy" : problemText(problems[0]!)}</span>
       {problems.length > 1 && <span class="quiet">{count(problems.length - 1)} more</span>}
     </a>
   );
 }
 
-/** Says that the node of this page is gone, or can't say how the cluster is, and where to go on. Else shows nothing. */
+/** Warns if the serving node is unreachable or can't report the cluster status, and links to the other live nodes. */
 function Unreachable(
   { cluster: { error, value } }: { cluster: Polled<Cluster> },
 ): JSX.Element | null {
@@ -112,10 +112,10 @@ function Unreachable(
   const others = value?.nodes.filter(({ id, isLive }) => isLive && id !== value.servedBy) ?? [];
   return (
     <div class="unreachable">
-      <Remark isWarning>
+      <Notice isWarning>
         {error.message.replace(/\.?$/, ". ")}
-        {value !== null && `What you see is from ${timeOfDay(new Date(value.time)).slice(0, 8)}. `}
-        {others.length > 0 && "The same console is at "}
+        {value !== null && `Last updated at ${timeOfDay(new Date(value.time)).slice(0, 8)}. `}
+        {others.length > 0 && "The console is also available on "}
         {others.map(({ address, id }, index) => (
           <span key={id}>
             {index > 0 && ", "}
@@ -123,7 +123,7 @@ function Unreachable(
           </span>
         ))}
         {others.length > 0 && "."}
-      </Remark>
+      </Notice>
     </div>
   );
 }

@@ -1,5 +1,5 @@
 /**
- * A compacted topic as a table: the newest value of each key, kept up to date.
+ * The key browser of a compacted topic.
  *
  * @module
  */
@@ -24,7 +24,7 @@ const REFRESH_MS = 1000;
 const KEY_CHARACTERS = 80;
 const VALUE_CHARACTERS = 200;
 
-/** See above. */
+/** Shows the latest value of each key, and refreshes it every second. */
 export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element {
   const { query } = useRoute();
   const search = query.get("search") ?? "";
@@ -43,7 +43,7 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
       "mono",
     ],
     ["Value", (message) => preview(message.value!, VALUE_CHARACTERS), "mono"],
-    ["Changed", ({ time }) => time === null ? "" : ago(new Date(time), new Date()), "quiet"],
+    ["Updated", ({ time }) => time === null ? "" : ago(new Date(time), new Date()), "quiet"],
   ];
   return (
     <div class="scroll keys">
@@ -55,13 +55,13 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
       {error !== null
         ? <Failure error={error} onRetry={refresh} />
         : value === null
-        ? <Loading what="the keys" />
+        ? <Loading what="keys" />
         : value.messages.length === 0
-        ? <Empty title={search === "" ? "No key has a value" : `No key has “${search}” in it`} />
+        ? <Empty title={search === "" ? "No keys" : `No keys match “${search}”`} />
         : <Table columns={columns} rows={value.messages} />}
-      <nav aria-label="Pages of keys">
-        {after !== undefined && <a href={linkTo(path, { search })}>First keys</a>}
-        {value?.next != null && <a href={linkTo(path, { search, after: value.next })}>Next keys</a>}
+      <nav aria-label="Key pages">
+        {after !== undefined && <a href={linkTo(path, { search })}>First page</a>}
+        {value?.next != null && <a href={linkTo(path, { search, after: value.next })}>Next page</a>}
       </nav>
     </div>
   );

@@ -1,5 +1,5 @@
 /**
- * Topics: the list of them, and one topic with its messages, partitions and settings.
+ * Topic pages: the topic list, and one topic's messages, keys, partitions and settings.
  *
  * @module
  */

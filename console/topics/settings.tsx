@@ -1,5 +1,5 @@
 /**
- * The settings of a topic, and its end.
+ * The settings tab of a topic.
  *
  * @module
  */
@@ -7,16 +7,16 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { apiPath, asRequestError, request, type Setting, type TopicDetails } from "../api/mod.ts";
-import { bytes, DeleteDialog, Field, Input, Remark, span } from "../ui/mod.ts";
+import { bytes, DeleteDialog, Field, Input, Notice, span } from "../ui/mod.ts";
 
-/** See above. */
+/** A form for a topic's partition count and settings, and a button that deletes the topic. */
 export function Settings(
   { onChanged, topic }: { topic: TopicDetails; onChanged: () => void },
 ): JSX.Element {
   const [changes, setChanges] = useState<Readonly<Record<string, string>>>({});
-  /** `null`: as many as there are. Somebody else may add some meanwhile. */
-  const [wanted, setWanted] = useState<number | null>(null);
-  const partitions = wanted ?? topic.partitionCount;
+  /** `null` until the user edits the count, so that the field follows changes by other clients. */
+  const [requested, setRequested] = useState<number | null>(null);
+  const partitions = requested ?? topic.partitionCount;
   const [result, setResult] = useState<{ text: string; isWarning: boolean } | null>(null);
   const [isDeleting, setDeleting] = useState(false);
   const isChanged = Object.keys(changes).length > 0 || partitions !== topic.partitionCount;
@@ -29,8 +29,8 @@ export function Settings(
     try {
       await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
       setChanges({});
-      setWanted(null);
-      setResult({ text: "Saved. It holds on all nodes.", isWarning: false });
+      setRequested(null);
+      setResult({ text: "Saved. The changes apply to all nodes.", isWarning: false });
       onChanged();
     } catch (error) {
       setResult({ text: asRequestError(error).message, isWarning: true });
@@ -43,14 +43,14 @@ export function Settings(
   return (
     <div class="scroll">
       <form class="settings" onSubmit={save}>
-        <SettingRow name="partitions" description="Can be raised, but not lowered.">
+        <SettingRow name="partitions" description="Can be increased, but not decreased.">
           <Input
             type="number"
             aria-label="partitions"
             min={topic.partitionCount}
             max={10_000}
             value={partitions}
-            onText={(text) => setWanted(Number(text))}
+            onText={(text) => setRequested(Number(text))}
           />
         </SettingRow>
         {topic.settings.map((setting) => (
@@ -63,11 +63,11 @@ export function Settings(
                     value={changes[setting.name] ?? setting.value}
                     onText={(text) => change(setting, text)}
                   />
-                  <small>{inWords(setting, changes[setting.name] ?? setting.value)}</small>
+                  <small>{formatSetting(setting, changes[setting.name] ?? setting.value)}</small>
                 </span>
               )
               : (
-                <span class="fixed" title="It can't change while the topic exists">
+                <span class="fixed" title="Read-only after the topic is created">
                   {setting.value}
                 </span>
               )}
@@ -75,12 +75,12 @@ export function Settings(
         ))}
         <footer>
           <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
-          {result !== null && <Remark isWarning={result.isWarning}>{result.text}</Remark>}
+          {result !== null && <Notice isWarning={result.isWarning}>{result.text}</Notice>}
         </footer>
       </form>
       <section class="danger-zone">
         <h2>Delete this topic</h2>
-        <p>Its messages are deleted on all nodes, at once and for good.</p>
+        <p>All its messages are deleted from all nodes, immediately and permanently.</p>
         <button type="button" class="danger" onClick={() => setDeleting(true)}>Delete…</button>
       </section>
       {isDeleting && <DeleteTopicDialog name={topic.name} onClose={() => setDeleting(false)} />}
@@ -88,8 +88,8 @@ export function Settings(
   );
 }
 
-/** What a number means: `7 days`, `1.1 GB`. */
-function inWords({ unit }: Setting, value: string): string {
+/** Formats a numeric setting with its unit: `7 days`, `1.1 GB`. */
+function formatSetting({ unit }: Setting, value: string): string {
   const amount = Number(value);
   if (unit === null || value === "" || Number.isNaN(amount)) return "";
   if (amount < 0 || amount > Number.MAX_SAFE_INTEGER) return "no limit";
@@ -114,7 +114,7 @@ function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => voi
     <DeleteDialog
       path={["topics", name]}
       title={`Delete ${name}?`}
-      action="Delete the topic"
+      action="Delete topic"
       isDisabled={typed !== name}
       onClose={onClose}
     >

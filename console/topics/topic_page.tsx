@@ -1,5 +1,5 @@
 /**
- * One topic: its messages, its partitions, its settings.
+ * The page of one topic.
  *
  * @module
  */
@@ -20,14 +20,14 @@ const TABS = {
   settings: "Settings",
 } as const;
 
-/** See above. @param tab The part of the address behind the topic's name. */
+/** Shows a topic's tabs. @param tab The route segment after the topic name. */
 export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Element {
   const polled = usePolled<TopicDetails>(apiPath(["topics", name]), REFRESH_MS);
   return (
     <ItemPage name={name} polled={polled} list="topics" summary={summaryOf}>
       {(topic) => (
         <>
-          <nav class="tabs" aria-label="Parts of the topic">
+          <nav class="tabs" aria-label="Topic tabs">
             {Object.entries(TABS).filter(([part]) => part !== "keys" || topic.isCompacted).map((
               [part, label],
             ) => (
@@ -61,7 +61,7 @@ function summaryOf({ bytes: size, messages, partitionCount }: TopicDetails): str
   ].filter((text) => text !== "").join(" · ");
 }
 
-/** The partitions of a topic and where they are. */
+/** Lists a topic's partitions with their offsets, leaders and replicas. */
 function Partitions({ topic }: { topic: TopicDetails }): JSX.Element {
   const link = ({ partition }: Partition) => (
     <a href={linkTo(["topics", topic.name], { partition })}>Partition {partition}</a>
@@ -79,8 +79,8 @@ const COLUMNS: readonly Column<Partition>[] = [
     ({ firstOffset, nextOffset }) => count(nextOffset && nextOffset - firstOffset),
     "number",
   ],
-  ["First offset", ({ firstOffset }) => count(firstOffset), "number"],
-  ["Next offset", ({ nextOffset }) => count(nextOffset), "number"],
+  ["Start offset", ({ firstOffset }) => count(firstOffset), "number"],
+  ["End offset", ({ nextOffset }) => count(nextOffset), "number"],
   ["Size", (partition) => bytes(partition.bytes), "number"],
   ["Segments", ({ segments }) => segments, "number"],
   ["Leader", ({ leader }) => leader === null ? "none" : `Node ${leader}`],

@@ -25,7 +25,7 @@ import {
   span,
 } from "../ui/mod.ts";
 
-/** See above. */
+/** Lists the topics with their size, message rate and retention. */
 export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
   const [isCreating, setCreating] = useState(false);
   const history = useContext(HistoryContext);
@@ -49,12 +49,12 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
         ["Size", (topic) => bytes(topic.bytes), "number"],
         ["Partitions", ({ partitionCount }) => partitionCount, "number"],
         ["Replicas", ({ replicationFactor }) => replicationFactor, "number"],
-        ["Keeps", ({ retention }) => retentionText(retention)],
+        ["Retention", ({ retention }) => retentionText(retention)],
       ]}
-      remarks={({ isRecovering, underReplicatedSegments }) => (
+      badges={({ isRecovering, underReplicatedSegments }) => (
         <>
           {isRecovering && <span class="badge bad">no leader</span>}
-          {underReplicatedSegments > 0 && <span class="badge">too few replicas</span>}
+          {underReplicatedSegments > 0 && <span class="badge">under-replicated</span>}
         </>
       )}
       button={
@@ -69,7 +69,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
       whenEmpty={canDescribeAll
         ? (
           <Empty title="No topics yet">
-            <p>A topic is created when a client first writes to it, or by the button above.</p>
+            <p>A topic is created when a client first produces to it, or with the button above.</p>
           </Empty>
         )
         : <NoneAuthorized what="topics" />}
@@ -90,25 +90,25 @@ function Rate({ perSecond }: { perSecond: number | null }): JSX.Element | null {
     : <span class={perSecond === 0 ? "quiet" : ""}>{rate(perSecond)}</span>;
 }
 
-/** What a topic keeps at least: `7 days or 1 GB`. */
+/** Formats a topic's retention limits: `7 days, 1 GB`. */
 export function retentionText({ bytes: size, messages, ms }: Topic["retention"]): string {
   const limits = [
     ...(ms === null ? [] : [span(ms)]),
     ...(size === null ? [] : [bytes(size)]),
     ...(messages === null ? [] : [`${count(messages)} messages`]),
   ];
-  return limits.length === 0 ? "everything" : limits.join(", ");
+  return limits.length === 0 ? "unlimited" : limits.join(", ");
 }
 
 const DAY_MS = 86_400_000;
-/** How long messages can be kept. */
-const KEPT_DAYS = [
+/** Retention times that the form offers. */
+const RETENTION_DAYS = [
   ["", "Forever"],
   ["1", "1 day"],
   ...["7", "30", "90", "365"].map((days) => [days, `${days} days`] as const),
 ] as const;
 
-/** The form that creates a topic. */
+/** The dialog that creates a topic. */
 function CreateTopicDialog(
   { onClose, onCreated }: { onClose: () => void; onCreated: (name: string) => void },
 ): JSX.Element {
@@ -134,7 +134,7 @@ function CreateTopicDialog(
       </Field>
       <Field
         label="Partitions"
-        hint="One keeps all messages in order. More let several consumers of a group read at once."
+        hint="Messages are ordered within a partition. More partitions let a group consume in parallel."
       >
         <Input
           type="number"
@@ -145,8 +145,8 @@ function CreateTopicDialog(
           onText={(text) => setPartitions(Number(text))}
         />
       </Field>
-      <Field label="Keep messages" hint="At least so long. Older ones are deleted.">
-        <Select options={KEPT_DAYS} value={days} onChange={setDays} />
+      <Field label="Retention" hint="Minimum time to retain a message before it is deleted.">
+        <Select options={RETENTION_DAYS} value={days} onChange={setDays} />
       </Field>
     </Dialog>
   );

@@ -1,5 +1,5 @@
 /**
- * Open transactions: whose they are, who waits because of them, and aborting one.
+ * The transactions page: open transactions, their producers, the groups that they block, and a button to abort them.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The open transactions, the oldest first.
+ * The list of open transactions.
  *
  * @module
  */
@@ -11,13 +11,13 @@ import { apiPath, request, type Transaction, type TransactionList, usePolled } f
 import { type Column, counted, Dialog, Empty, ItemPage, linkTo, span, Table } from "../ui/mod.ts";
 
 const REFRESH_MS = 3000;
-/** Partitions that are shown for one transaction. */
+/** Maximum number of partitions shown per transaction. */
 const SHOWN_MAX = 5;
 
-/** See above. */
+/** Lists the open transactions, oldest first. */
 export function TransactionsPage(): JSX.Element {
   const polled = usePolled<TransactionList>(apiPath(["transactions"]), REFRESH_MS);
-  const [chosen, choose] = useState<Transaction | null>(null);
+  const [selected, choose] = useState<Transaction | null>(null);
   const close = () => {
     choose(null);
     polled.refresh();
@@ -32,8 +32,8 @@ export function TransactionsPage(): JSX.Element {
         <>
           {transactions.length === 0
             ? (
-              <Empty title="No transaction is open">
-                <p>Readers of committed messages wait for the oldest open one. It is shown here.</p>
+              <Empty title="No open transactions">
+                <p>An open transaction blocks read_committed consumers until it ends.</p>
               </Empty>
             )
             : (
@@ -41,7 +41,7 @@ export function TransactionsPage(): JSX.Element {
                 <Table kind="transactions" columns={columnsOf(choose)} rows={transactions} />
               </div>
             )}
-          {chosen !== null && <AbortDialog transaction={chosen} onClose={close} />}
+          {selected !== null && <AbortDialog transaction={selected} onClose={close} />}
         </>
       )}
     </ItemPage>
@@ -57,28 +57,28 @@ function columnsOf(onAbort: (transaction: Transaction) => void): Column<Transact
     ["open", "hanging"].includes(row.state) &&
     <button type="button" onClick={() => onAbort(row)}>Abort…</button>;
   return [
-    ["Transactional id", nameOf],
+    ["Transactional ID", nameOf],
     ["User", ({ owner }) => owner || "–", "quiet"],
     ["State", ({ state }) => state],
     ["Open for", ({ openMs }) => span(openMs), "number"],
     ["Timeout", ({ timeoutMs }) => timeoutMs === null ? "never" : span(timeoutMs), "number"],
-    ["Who waits", ({ waiting }) => <Waiting waiting={waiting} />],
+    ["Blocked partitions", ({ waiting }) => <Waiting waiting={waiting} />],
     ["Action", abort],
   ];
 }
 
 function Waiting({ waiting }: Pick<Transaction, "waiting">): JSX.Element {
-  if (waiting.length === 0) return <span class="quiet">nobody</span>;
+  if (waiting.length === 0) return <span class="quiet">none</span>;
   const sorted = waiting.toSorted((a, b) => a.partition.localeCompare(b.partition));
   return (
     <ul>
       {sorted.slice(0, SHOWN_MAX).map(({ groups, messages, partition }) => (
         <li key={partition}>
           <a href={linkTo(["topics", partition.split("/")[0]!])}>{partition}</a>
-          <span class="quiet">{` · ${counted(messages, "message")} held`}</span>
+          <span class="quiet">{` · ${counted(messages, "unstable message")}`}</span>
           {groups?.map((group, i) => (
             <span key={group}>
-              <span class="quiet">{i === 0 ? " for " : ", "}</span>
+              <span class="quiet">{i === 0 ? ", blocking " : ", "}</span>
               <a href={linkTo(["groups", group])}>{group}</a>
             </span>
           ))}
@@ -101,14 +101,14 @@ function AbortDialog(
   return (
     <Dialog
       title={`Abort the transaction of ${nameOf(transaction)}?`}
-      action="Abort the transaction"
+      action="Abort transaction"
       isDangerous
       onClose={onClose}
       onSubmit={abort}
     >
       <p>
-        Its messages are never read, and readers go on behind them. If its producer still runs, it
-        gets an error.
+        Consumers with read_committed isolation skip its messages. If its producer is still running,
+        it is fenced.
       </p>
     </Dialog>
   );

@@ -1,5 +1,5 @@
 /**
- * Charts over time.
+ * Time series charts.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import uPlot from "uplot";
 import type { Sample } from "../api/mod.ts";
 
 const HEIGHT_PX = 130;
-/** Seconds between the labels of the time axis. */
+/** Allowed intervals between labels on the time axis, in seconds. */
 const TIME_STEPS = [60, 120, 300, 600, 1800, 3600];
 const timeText = uPlot.fmtDate("{HH}:{mm}");
 
@@ -19,11 +19,11 @@ const timeText = uPlot.fmtDate("{HH}:{mm}");
 export interface Line {
   readonly label: string;
   readonly samples: readonly Sample[];
-  /** A custom property of the style sheet. */
+  /** Name of a CSS custom property. */
   readonly colour: string;
 }
 
-/** Lines over the same times. */
+/** A line chart whose series share one time axis. */
 export function Chart(
   { format, label, lines }: {
     label: string;
@@ -31,13 +31,13 @@ export function Chart(
     format: (value: number) => string;
   },
 ): JSX.Element {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const isDark = useDark();
   const names = lines.map(({ label }) => label).join();
   const data = dataOf(lines);
   useEffect(() => {
-    const element = place.current!;
+    const element = container.current!;
     const style = getComputedStyle(element);
     const colour = (name: string) => style.getPropertyValue(name);
     const axis = {
@@ -50,7 +50,7 @@ export function Chart(
       {
         width: element.clientWidth,
         height: HEIGHT_PX,
-        // Room for half of the last time.
+        // The right padding fits half of the last time label.
         padding: [8, 18, 0, 0],
         legend: { show: false },
         cursor: { y: false, points: { size: 6 } },
@@ -61,7 +61,7 @@ export function Chart(
           {
             ...axis,
             grid: { show: false },
-            // In its first minute a chart has one label, which may be for a time after its end.
+            // In its first minute a chart has one label, which may lie beyond its last sample.
             values: ({ scales }, times) =>
               times.map((time) => time > scales["x"]!.max! ? "" : timeText(new Date(time * 1000))),
             incrs: TIME_STEPS,
@@ -81,7 +81,7 @@ export function Chart(
             label: line.label,
             stroke: colour(line.colour),
             width: 1.5,
-            // A busy node may miss a look.
+            // A busy node may miss a sample.
             spanGaps: true,
             points: { show: false },
             ...(lines.length === 1 && { fill: `${colour(line.colour)}1c` }),
@@ -113,19 +113,19 @@ export function Chart(
           </span>
         ))}
       </figcaption>
-      <div ref={place} aria-hidden="true" />
-      {data[0].length < 2 && <p class="quiet">The first values come in a few seconds.</p>}
+      <div ref={container} aria-hidden="true" />
+      {data[0].length < 2 && <p class="quiet">Collecting data …</p>}
     </figure>
   );
 }
 
-/** Labels of an axis. Where rounding makes two alike, as 1 B for a half, the higher one is right. */
+/** Formats axis labels. If rounding makes two labels equal (0.5 B and 1 B), only the higher one is shown. */
 function ticksOf(values: readonly number[], format: (value: number) => string): string[] {
   const texts = values.map(format);
   return texts.map((text, i) => text === texts[i + 1] ? "" : text);
 }
 
-/** All lines need a value for each time; `null` where one has none. */
+/** Aligns all series on the same timestamps, with `null` for missing samples. */
 function dataOf(lines: readonly Line[]): uPlot.AlignedData {
   const times = [...new Set(lines.flatMap(({ samples }) => samples.map(({ atMs }) => atMs)))]
     .sort((a, b) => a - b);
@@ -147,7 +147,7 @@ function useDark(): boolean {
   return isDark;
 }
 
-/** A small line without numbers, for a row of a list. */
+/** A small chart without axes, for a table row. */
 export function Sparkline({ samples }: { samples: readonly Sample[] }): JSX.Element {
   if (samples.length < 2) return <svg class="sparkline" aria-hidden="true" />;
   const max = Math.max(...samples.map(({ value }) => value), 1);

@@ -1,5 +1,5 @@
 /**
- * Small controls that many pages use.
+ * Shared form controls.
  *
  * @module
  */
@@ -9,12 +9,12 @@ import type { InputHTMLAttributes, JSX } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { Icon } from "./icons.tsx";
 
-/** How long a button says that something was copied, milliseconds. */
+/** Time for which the copy button shows its confirmation. */
 const COPIED_MS = 1500;
-/** Pause in typing after which a search begins, milliseconds. */
+/** Debounce delay of the search field. */
 const TYPING_MS = 250;
 
-/** A field for one line of text, or a number. */
+/** A single-line text or number input. */
 export function Input(
   { onText, ...attributes }: InputHTMLAttributes<HTMLInputElement> & {
     onText: (text: string) => void;
@@ -30,10 +30,10 @@ export function Input(
   );
 }
 
-/** A list to choose from. An option is its value, or the value and the text that is shown. */
+/** A drop-down list. An option is a value, or a pair of a value and its label. */
 export function Select<Value extends string>(
   { label, onChange, options, value }: {
-    /** For those without a {@link Field}. */
+    /** Accessible name, for use outside a {@link Field}. */
     label?: string;
     options: readonly (Value | readonly [value: Value, text: string])[];
     value: Value;
@@ -54,7 +54,7 @@ export function Select<Value extends string>(
   );
 }
 
-/** A few options, one of which holds. */
+/** A group of radio buttons. */
 export function Choice<T extends string>(
   { label, onChange, options, value }: {
     label: string;
@@ -81,7 +81,7 @@ export function Choice<T extends string>(
   );
 }
 
-/** Copies a text. */
+/** A button that copies text to the clipboard. */
 export function CopyButton({ text }: { text: string }): JSX.Element | null {
   const [isCopied, setCopied] = useState(false);
   useEffect(() => {
@@ -89,7 +89,7 @@ export function CopyButton({ text }: { text: string }): JSX.Element | null {
     const timer = globalThis.setTimeout(() => setCopied(false), COPIED_MS);
     return () => globalThis.clearTimeout(timer);
   }, [isCopied]);
-  // Browsers offer the clipboard only to pages with TLS, and to those of this machine.
+  // The Clipboard API is available only in secure contexts: HTTPS and localhost.
   if (navigator.clipboard === undefined) return null;
   const copy = () => void navigator.clipboard.writeText(text).then(() => setCopied(true));
   return (
@@ -100,7 +100,7 @@ export function CopyButton({ text }: { text: string }): JSX.Element | null {
   );
 }
 
-/** A field to search in. `onChange` is called when the typing pauses. `/` leads to it. */
+/** A debounced search input. The `/` key focuses it. */
 export function SearchField(
   { label, onChange, placeholder = label, value }: {
     label: string;
@@ -111,14 +111,14 @@ export function SearchField(
 ): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
   const timer = useRef(0);
-  // When the typing pauses, the page may have changed.
+  // The callback may change before the debounce timer fires.
   const latest = useRef(onChange);
   latest.current = onChange;
   const [text, setText] = useState(value);
-  /** What the page was told last. It comes back without the space that was typed, or while one types on. */
-  const told = useRef(value);
+  /** The last value passed to `onChange`. It returns trimmed and late as `value`, and must not overwrite the input. */
+  const reported = useRef(value);
   useEffect(() => {
-    if (value !== told.current) setText(told.current = value);
+    if (value !== reported.current) setText(reported.current = value);
   }, [value]);
   useEffect(() => {
     const focus = (event: KeyboardEvent) => {
@@ -136,8 +136,8 @@ export function SearchField(
   const change = (next: string) => {
     setText(next);
     globalThis.clearTimeout(timer.current);
-    const tell = () => latest.current(told.current = next.trim());
-    timer.current = Number(globalThis.setTimeout(tell, TYPING_MS));
+    const notify = () => latest.current(reported.current = next.trim());
+    timer.current = Number(globalThis.setTimeout(notify, TYPING_MS));
   };
   return (
     <label class="search">

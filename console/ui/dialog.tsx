@@ -1,5 +1,5 @@
 /**
- * A form in front of the page. Escape closes it.
+ * Modal dialogs and form fields.
  *
  * @module
  */
@@ -9,26 +9,26 @@ import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { apiPath, asRequestError, request } from "../api/mod.ts";
 import { Icon } from "./icons.tsx";
-import { Remark } from "./notices.tsx";
+import { Notice } from "./notices.tsx";
 import { go, linkTo } from "./route.ts";
 
-/** What a dialog shows. */
+/** Props of {@link Dialog}. */
 export interface DialogProps {
   title: string;
-  /** Text of the button that does it. */
+  /** Label of the submit button. */
   action: string;
   isDangerous?: boolean;
-  /** The button can't be used yet. */
+  /** Disables the submit button. */
   isDisabled?: boolean;
-  /** It was done, and can be done again. */
+  /** The action has succeeded and can be repeated. The Cancel button then reads "Done". */
   isDone?: boolean;
   children: ComponentChildren;
   onClose: () => void;
-  /** Does it. If it fails, the dialog stays open and says why. */
+  /** Performs the action. If it fails, the dialog stays open and shows the error. */
   onSubmit: () => Promise<void>;
 }
 
-/** See above. */
+/** A modal form. Escape closes it. */
 export function Dialog(props: DialogProps): JSX.Element {
   const { action, children, isDangerous, isDisabled, isDone, onClose, onSubmit, title } = props;
   const element = useRef<HTMLDialogElement>(null);
@@ -56,7 +56,7 @@ export function Dialog(props: DialogProps): JSX.Element {
           </button>
         </header>
         <div class="dialog-content">{children}</div>
-        {problem !== null && <Remark isWarning>{problem}</Remark>}
+        {problem !== null && <Notice isWarning>{problem}</Notice>}
         <footer>
           <button type="button" onClick={onClose}>{isDone ? "Done" : "Cancel"}</button>
           <button
@@ -72,10 +72,10 @@ export function Dialog(props: DialogProps): JSX.Element {
   );
 }
 
-/** Asks before it deletes something, and then goes to the list that it was in. */
+/** Confirms a deletion, performs it, and navigates to the parent list. */
 export function DeleteDialog(
   { path, ...props }: Omit<DialogProps, "isDangerous" | "onSubmit"> & {
-    /** Its list and name. */
+    /** The list and name of the resource to delete. */
     path: readonly [list: string, name: string];
   },
 ): JSX.Element {
@@ -86,7 +86,7 @@ export function DeleteDialog(
   return <Dialog {...props} isDangerous onSubmit={remove} />;
 }
 
-/** A labelled field of a form. */
+/** A form field with a label and an optional hint. */
 export function Field(
   { children, hint, label }: { label: string; hint?: string; children: ComponentChildren },
 ): JSX.Element {

@@ -1,5 +1,5 @@
 /**
- * Numbers and times as texts.
+ * Formats numbers and times for display.
  *
  * @module
  */
@@ -20,22 +20,22 @@ const DAY_AND_YEAR: Readonly<Intl.DateTimeFormat> = new Intl.DateTimeFormat("en"
   year: "numeric",
 });
 
-/** `12,345`; `–` if it isn't known. */
+/** Formats an integer as `12,345`, and `null` as `–`. */
 export function count(value: number | null): string {
   return value === null ? "–" : INTEGER.format(value);
 }
 
-/** `12.3K`. */
+/** Formats a number compactly: `12.3K`. */
 export function shortCount(value: number): string {
   return SHORT.format(value);
 }
 
-/** `12 messages`, `1 message`. */
+/** Formats a count with its noun: `12 messages`, `1 message`. */
 export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
-/** `1.2 MB`. */
+/** Formats a size in decimal units: `1.2 MB`. */
 export function bytes(value: number): string {
   let unit = 0;
   let scaled = value;
@@ -46,13 +46,13 @@ export function bytes(value: number): string {
   return `${scaled < 10 && unit > 0 ? scaled.toFixed(1) : Math.round(scaled)} ${BYTE_UNITS[unit]}`;
 }
 
-/** A rate per second: `1.2K/s`. */
+/** Formats a rate per second: `1.2K/s`. */
 export function rate(perSecond: number): string {
   if (perSecond > 0 && perSecond < 0.1) return "< 0.1/s";
   return `${perSecond < 10 ? Number(perSecond.toFixed(1)) : shortCount(perSecond)}/s`;
 }
 
-/** A time span: `5 min`, `7 days`. */
+/** Formats a duration: `5 min`, `7 days`. */
 export function span(ms: number): string {
   const units: readonly [number, string, string][] = [
     [86_400_000, "day", "days"],
@@ -68,24 +68,24 @@ export function span(ms: number): string {
   return `${Math.round(ms)} ms`;
 }
 
-/** The time of day to the millisecond, in the browser's time zone: `14:03:22.123`. */
+/** Formats the time of day in the browser's time zone: `14:03:22.123`. */
 export function timeOfDay(date: Date): string {
   const two = (value: number) => `${value}`.padStart(2, "0");
   const seconds = `${two(date.getSeconds())}.${`${date.getMilliseconds()}`.padStart(3, "0")}`;
   return `${two(date.getHours())}:${two(date.getMinutes())}:${seconds}`;
 }
 
-/** The day, with the year if it is another one: `Dec 20`. */
+/** Formats a date as `Dec 20`, and adds the year unless it is the current one. */
 export function day(date: Date, now: Date): string {
   return (date.getFullYear() === now.getFullYear() ? DAY : DAY_AND_YEAR).format(date);
 }
 
-/** A problem as the beginning of a sentence. Names of topics stay as they are. */
+/** Capitalizes a problem's text, unless it starts with a topic name. */
 export function problemText({ text }: { text: string }): string {
   return text.replace(/^node /, "Node ").replace(/^the /, "The ");
 }
 
-/** How long ago: `5 min ago`. */
+/** Formats a relative time: `5 min ago`. */
 export function ago(date: Date, now: Date): string {
   const ms = now.getTime() - date.getTime();
   if (ms < -1000) return `in ${span(-ms)}`;

@@ -1,5 +1,5 @@
 /**
- * The console's icons: lines on a grid of 20 by 20.
+ * Line icons on a 20×20 grid.
  *
  * @module
  */
@@ -32,7 +32,7 @@ const PATHS = {
 /** The name of an icon. */
 export type IconName = keyof typeof PATHS;
 
-/** An icon. It says nothing to screen readers: the text beside it, or the button's label, does. */
+/** A decorative icon, hidden from screen readers. Adjacent text or the button's label must convey its meaning. */
 export function Icon({ name }: { name: IconName }): JSX.Element {
   return (
     <svg class="icon" viewBox="0 0 20 20" aria-hidden="true">

@@ -1,5 +1,5 @@
 /**
- * A page about one thing: a topic, a group, a user or the cluster.
+ * The layout of a detail page, such as that of a topic, group or user.
  *
  * @module
  */
@@ -9,18 +9,18 @@ import type { Polled } from "../api/mod.ts";
 import { Failure, Loading, Outdated } from "./notices.tsx";
 import { linkTo } from "./route.ts";
 
-/** See above. */
+/** Renders a page header, followed by the content, a loading indicator or an error. */
 export function ItemPage<T>(
   { actions, children, list, name, polled: { error, refresh, value }, summary }: {
     name: string;
-    /** The list that it is in: `topics`. */
+    /** The parent list, such as `topics`. */
     list?: string;
     polled: Polled<T>;
-    /** What to say behind the name. */
+    /** Returns the text after the name. */
     summary?: (value: T) => string;
-    /** Buttons. */
+    /** Buttons in the header. */
     actions?: ComponentChildren;
-    /** Makes the page below the head. */
+    /** Renders the content below the header. */
     children: (value: T) => ComponentChildren;
   },
 ): JSX.Element {
@@ -45,7 +45,7 @@ export function ItemPage<T>(
   );
 }
 
-/** The name of a list as a title. */
+/** Capitalizes the name of a list. */
 export function titleOf(list: string): string {
   return `${list[0]!.toUpperCase()}${list.slice(1)}`;
 }

@@ -1,5 +1,5 @@
 /**
- * A page with a long list of things that have names: topics, groups or users.
+ * The layout of a list page: topics, groups or users.
  *
  * @module
  */
@@ -16,31 +16,31 @@ import { VirtualTable } from "./virtual_table.tsx";
 
 const ROW_HEIGHT_PX = 40;
 
-/** What a page shows. */
+/** Props of {@link ListView}. */
 export interface ListViewProps<Page extends ListPage, Item> {
-  /** The list. Its path is also its place in the console. Must stay the same. */
+  /** The list endpoint. Its path is also the page's route. It must keep its identity across renders. */
   source: ListSource<Page, Item>;
-  /** What one of them is called. */
+  /** Singular noun for an item, such as `topic`. */
   one: string;
-  /** What it shows besides the names. */
+  /** Columns after the name column. */
   columns: readonly Column<Item>[];
-  /** What to show behind a name. */
-  remarks?: (item: Item) => ComponentChildren;
-  /** The button that creates one. */
+  /** Renders badges after an item's name. */
+  badges?: (item: Item) => ComponentChildren;
+  /** The button that creates an item. */
   button?: JSX.Element;
-  /** The first one isn't created here. Until there is one, there is nothing to search and no button. */
+  /** The console can't create the first item. Hides the search field and the button while the list is empty. */
   isCreatedExternally?: boolean;
-  /** What to show if there are none. */
+  /** Content for an empty list. */
   whenEmpty: JSX.Element;
   /** An open dialog. */
   children?: ComponentChildren;
 }
 
-/** See above. */
+/** A searchable, sortable list that loads pages on scroll. */
 export function ListView<Page extends ListPage, Item extends { name: string }>(
   props: ListViewProps<Page, Item>,
 ): JSX.Element {
-  const { button, children, columns, isCreatedExternally, one, remarks, source } = props;
+  const { button, children, columns, isCreatedExternally, one, badges, source } = props;
   const { path } = source;
   const { query } = useRoute();
   const search = query.get("search") ?? "";
@@ -82,9 +82,7 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
           ? <Loading what={path} />
           : <Failure error={list.error} onRetry={refresh} />
         : list.total === 0
-        ? search === ""
-          ? props.whenEmpty
-          : <Empty title={`No ${one} has “${search}” in its name`} />
+        ? search === "" ? props.whenEmpty : <Empty title={`No ${one}s match “${search}”`} />
         : (
           <VirtualTable
             label={title}
@@ -112,7 +110,7 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
                 >
                   <span role="cell" class="name">
                     <a href={linkTo([path, item.name])}>{item.name}</a>
-                    {remarks?.(item)}
+                    {badges?.(item)}
                   </span>
                   {columns.map(([head, cell, kind]) => (
                     <span key={head} role="cell" class={kind}>{cell(item)}</span>

@@ -1,6 +1,5 @@
 /**
- * What the console's pages are made of: lists, dialogs, fields, icons, notices, addresses, and how numbers read. Knows no
- * page.
+ * Shared UI components: lists, dialogs, form controls, icons, notices, routing and formatting. They depend on no page.
  *
  * @module
  */

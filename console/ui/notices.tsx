@@ -1,5 +1,5 @@
 /**
- * What a page shows when there is nothing to show: it loads, it is empty, or something has failed.
+ * Loading, empty and error states.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { ComponentChildren, JSX } from "preact";
 import type { RequestError } from "../api/mod.ts";
 import { Icon } from "./icons.tsx";
 
-/** Nothing is here, and what one can do about it. */
+/** An empty state, with an optional hint. */
 export function Empty(
   { children, title }: { title: string; children?: ComponentChildren },
 ): JSX.Element {
@@ -21,66 +21,66 @@ export function Empty(
   );
 }
 
-/** A list is empty for somebody who may not see everything. */
+/** The empty state of a list for a user with limited ACLs. */
 export function NoneAuthorized({ what }: { what: string }): JSX.Element {
   return (
-    <Empty title={`There are no ${what} that you may see`}>
-      <p>An administrator can grant you the right to.</p>
+    <Empty title={`You don't have access to any ${what}`}>
+      <p>Ask a superuser to grant you access.</p>
     </Empty>
   );
 }
 
-/** Takes the place of content that is on its way. It appears only if that takes long. */
+/** A loading indicator. It appears only after a delay. */
 export function Loading({ what }: { what: string }): JSX.Element {
   return <p class="notice loading" role="status">Loading {what} …</p>;
 }
 
-/** The API's texts are for all kinds of clients. Here some errors can be said better. */
+/** Console-specific wording for some API error codes. */
 const TEXTS: Readonly<Record<string, { title: string; text?: string }>> = {
-  unreachable: { title: "This node doesn't answer", text: "The console tries again by itself." },
-  forbidden: { title: "You have no right to see this" },
-  unauthenticated: { title: "Log in first" },
-  unknownTopic: { title: "There is no such topic", text: "It was deleted, or has another name." },
-  topicRecreated: { title: "This topic was deleted", text: "Another one has its name now." },
-  unknownGroup: { title: "There is no such group", text: "It was deleted, or has another name." },
+  unreachable: { title: "This node is not responding", text: "Retrying automatically." },
+  forbidden: { title: "You are not authorized to view this page" },
+  unauthenticated: { title: "Login required" },
+  unknownTopic: { title: "Topic not found", text: "Check the name. It may have been deleted." },
+  topicRecreated: { title: "This topic was deleted", text: "A new topic has the same name." },
+  unknownGroup: { title: "Group not found", text: "Check the name. It may have been deleted." },
   partitionNeeded: {
     title: "Choose a partition",
-    text: "This topic has too many to show them together.",
+    text: "This topic has too many partitions to show in one list.",
   },
-  unavailable: { title: "The cluster can't answer right now" },
+  unavailable: { title: "The cluster is temporarily unavailable" },
 };
 
-/** Why a page has no content. */
+/** An error state, with an optional retry button. */
 export function Failure(
   { error, onRetry }: { error: RequestError; onRetry?: () => void },
 ): JSX.Element {
-  const { text = error.message, title } = TEXTS[error.code] ?? { title: "That didn't work" };
+  const { text = error.message, title } = TEXTS[error.code] ?? { title: "Request failed" };
   return (
     <div class="notice" role="alert">
       <h2>{title}</h2>
       <p>{text}</p>
       {onRetry !== undefined && error.status !== 400 && (
-        <button type="button" onClick={onRetry}>Try again</button>
+        <button type="button" onClick={onRetry}>Retry</button>
       )}
     </div>
   );
 }
 
-/** Says why content that was loaded before is no longer up to date. The shell says it if the node doesn't answer. */
+/** Warns that the content is stale because a refresh failed. The shell reports an unreachable node instead. */
 export function Outdated(
   { error, one }: {
     error: RequestError | null;
-    /** What it shows: a topic, for example. */
+    /** Singular noun for the content, such as `topic`. */
     one: string;
   },
 ): JSX.Element | null {
   if (error === null || error.code === "unreachable") return null;
   const reason = error.status === 404 ? `This ${one} was deleted.` : error.message;
-  return <Remark isWarning>{reason.replace(/\.?$/, ". ")}What you see was loaded before.</Remark>;
+  return <Notice isWarning>{reason.replace(/\.?$/, ". ")}This page may be out of date.</Notice>;
 }
 
-/** One line above content that is there. */
-export function Remark(
+/** An inline status or warning message. */
+export function Notice(
   { children, isWarning = false }: { children: ComponentChildren; isWarning?: boolean },
 ): JSX.Element {
   return (

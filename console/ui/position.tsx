@@ -1,5 +1,5 @@
 /**
- * What the dialogs that move a group or a queue share: the choice of a position, and the dry run.
+ * Hooks for the group reset and queue seek dialogs: the target position and the dry run.
  *
  * @module
  */
@@ -10,21 +10,21 @@ import { asRequestError, request } from "../api/mod.ts";
 import { Choice, Input } from "./controls.tsx";
 import { Field } from "./dialog.tsx";
 
-const TARGETS = ["Beginning", "End", "A time", "An offset"] as const;
+const TARGETS = ["Earliest", "Latest", "Timestamp", "Offset"] as const;
 
-/** A position as the API takes it. */
+/** A target position in the API's format. */
 export type Position = { to: string } | { time: string } | { offset: number };
 
 /**
- * Returns the fields, and the chosen position: `null` while a value is missing.
+ * Returns the form fields and the selected position, which is `null` while a value is missing.
  *
- * @param ends The API's names for the beginning and the end.
+ * @param ends The API's names for the earliest and the latest offset.
  */
 export function usePosition(
   label: string,
   ends: readonly [beginning: string, end: string],
 ): { fields: JSX.Element; position: Position | null } {
-  const [target, setTarget] = useState<typeof TARGETS[number]>("Beginning");
+  const [target, setTarget] = useState<typeof TARGETS[number]>("Earliest");
   const [time, setTime] = useState("");
   const [offset, setOffset] = useState("");
   const fields = (
@@ -33,8 +33,8 @@ export function usePosition(
         <span>{label}</span>
         <Choice label={label} options={TARGETS} value={target} onChange={setTarget} />
       </div>
-      {target === "A time" && (
-        <Field label="Time" hint="The first message at or after it is read next.">
+      {target === "Timestamp" && (
+        <Field label="Time" hint="Selects the first message with this timestamp or a later one.">
           <Input
             type="datetime-local"
             step={1}
@@ -44,7 +44,7 @@ export function usePosition(
           />
         </Field>
       )}
-      {target === "An offset" && (
+      {target === "Offset" && (
         <Field label="Offset">
           <Input type="number" min={0} value={offset} onText={setOffset} />
         </Field>
@@ -52,15 +52,15 @@ export function usePosition(
     </>
   );
   const positions = {
-    "Beginning": { to: ends[0] },
-    "End": { to: ends[1] },
-    "A time": time === "" ? null : { time: new Date(time).toISOString() },
-    "An offset": /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
+    "Earliest": { to: ends[0] },
+    "Latest": { to: ends[1] },
+    "Timestamp": time === "" ? null : { time: new Date(time).toISOString() },
+    "Offset": /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
   };
   return { fields, position: positions[target] };
 }
 
-/** Posts the body with `dryRun` whenever it changes. Both fields are `null` until the response comes. */
+/** Posts the body with `dryRun` whenever it changes. Both fields are `null` until the response arrives. */
 export function useDryRun<T>(
   path: string,
   body: object | null,

@@ -1,23 +1,22 @@
 /**
- * Where in the console one is. It is in the address behind `#`, so each view has a link, and the node needs to serve only
- * one page: `#/topics/logs?filter=error`.
+ * Hash-based routing, as in `#/topics/logs?filter=error`. Every view has a URL, and the node serves only one HTML page.
  *
  * @module
  */
 
 import { useEffect, useState } from "preact/hooks";
 
-/** A view and what it shows. */
-export interface Place {
+/** A parsed route. */
+export interface Route {
   readonly path: readonly string[];
   readonly query: URLSearchParams;
 }
 
-/** Values of a place's query. Those that are `undefined` or empty are left out. */
+/** Query parameters of a route. Empty and `undefined` values are omitted. */
 export type RouteQuery = Record<string, string | number | readonly string[] | undefined>;
 
-/** Reads the part of an address behind `#`. */
-export function parseRoute(hash: string): Place {
+/** Parses a URL fragment. */
+export function parseRoute(hash: string): Route {
   const [path = "", query = ""] = hash.replace(/^#?\/?/, "").split(/\?(.*)/s);
   return {
     path: path.split("/").filter((part) => part !== "").map(decode),
@@ -33,7 +32,7 @@ function decode(part: string): string {
   }
 }
 
-/** Returns the address of a place: the inverse of {@link parseRoute}. */
+/** Returns the URL fragment of a route. The inverse of {@link parseRoute}. */
 export function linkTo(path: readonly string[], query: RouteQuery = {}): string {
   const search = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) {
@@ -44,16 +43,16 @@ export function linkTo(path: readonly string[], query: RouteQuery = {}): string 
   return `#/${path.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
 }
 
-/** Goes to the address. `isSmallChange`: the browser's Back button skips the present one. */
+/** Navigates to a URL. With `isSmallChange`, it replaces the current history entry instead of adding one. */
 export function go(address: string, { isSmallChange = false } = {}): void {
   if (isSmallChange) history.replaceState(null, "", address);
   else if (address !== location.hash) history.pushState(null, "", address);
-  // The browser tells of its own changes later. Then the page would be drawn in between, with what the fields had before.
+  // Dispatch synchronously. With the browser's deferred event, the page would first render with stale field values.
   globalThis.dispatchEvent(new Event("hashchange"));
 }
 
-/** The present place. */
-export function useRoute(): Place {
+/** Returns the current route, and rerenders when it changes. */
+export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
     const update = () => setHash(location.hash);

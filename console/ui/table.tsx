@@ -1,22 +1,22 @@
 /**
- * Tables by their columns.
+ * A table that is defined by its columns.
  *
  * @module
  */
 
 import type { ComponentChildren, JSX } from "preact";
 
-/** One column of a table. `kind` says how its cells look: `number`, `quiet` or `mono`. */
+/** A table column. `kind` selects the style of its cells: `number`, `quiet` or `mono`. */
 export type Column<Row> = readonly [
   head: string,
   cell: (row: Row) => ComponentChildren,
   kind?: "number" | "quiet" | "mono",
 ];
 
-/** A table that is short enough to be shown as a whole. */
+/** Renders all rows. For long lists, use `VirtualTable`. */
 export function Table<Row>(
   { columns, kind, rows }: {
-    /** Its class. */
+    /** CSS class of the table. */
     kind?: string;
     columns: readonly Column<Row>[];
     rows: readonly Row[];

@@ -1,5 +1,5 @@
 /**
- * A table of any length, of which only the visible rows exist.
+ * A virtualized table, which renders only the visible rows.
  *
  * @module
  */
@@ -8,53 +8,53 @@ import "./virtual_table.css";
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** Rows above and below the visible ones. */
+/** Number of extra rows rendered above and below the viewport. */
 const SPARE_ROWS = 10;
-/** `onNear` is called when fewer rows than these are left. */
+/** `onNear` is called when the viewport is within this many rows of an edge. */
 const NEAR_ROWS = 40;
 
-/** What a table shows. */
+/** Props of {@link VirtualTable}. */
 export interface VirtualTableProps {
   label: string;
-  /** The row with the names of the columns. It stays at the top. */
+  /** The sticky header row. */
   head: JSX.Element;
-  /** Number of rows. */
+  /** Number of loaded rows. */
   count: number;
-  /** Number of rows that there are in all, if more can be loaded. */
+  /** Total number of rows, if more can be loaded. */
   total?: number;
   /** Height of each row in pixels. */
   rowHeight: number;
   row: (index: number) => JSX.Element;
-  /** Tells which rows exist. */
+  /** Called with the range of rendered rows. */
   onShown?: (from: number, to: number) => void;
-  /** Few rows are left in a direction. Called again after each change. */
+  /** Called after each render while the viewport is near an edge. */
   onNear?: (edge: "top" | "bottom") => void;
   /** For tables that grow at both ends. */
   growing?: {
-    /** Falls by one for each row that is added at the top. What one sees stays in its place. */
+    /** Decreases by one for each prepended row. The table scrolls to keep the visible rows in place. */
     base: number;
-    /** Stay at the end while rows are added. */
+    /** Whether to stay scrolled to the end while rows are added. */
     isAtEnd: boolean;
-    /** The user has scrolled, and is at the end or not. */
+    /** Called when the user scrolls. */
     onScrolled: (isAtEnd: boolean) => void;
   };
-  /** For tables in which one row can be chosen, also by keys. */
+  /** For tables with a row that can be selected by mouse or keyboard. */
   choice?: {
-    /** Its index; `null`: none. */
-    chosen: number | null;
-    /** The `id` of its element. */
-    chosenId: string | undefined;
+    /** Index of the selected row, or `null`. */
+    selected: number | null;
+    /** Element `id` of the selected row. */
+    selectedId: string | undefined;
     onKeyDown: (event: KeyboardEvent) => void;
   };
 }
 
-/** See above. The parent gives it a height. */
+/** Renders the rows in the viewport. The parent must set its height. */
 export function VirtualTable(props: VirtualTableProps): JSX.Element {
   const { choice, count, growing, head, label, onNear, onShown, row, rowHeight } = props;
   const { base, isAtEnd } = growing ?? { base: 0, isAtEnd: false };
-  const chosen = choice?.chosen ?? null;
+  const selected = choice?.selected ?? null;
   const scroller = useRef<HTMLDivElement>(null);
-  /** `height`: of the part below the head. */
+  /** `height` excludes the header. */
   const [{ height, top }, setView] = useState({ height: 0, top: 0 });
   const last = useRef({ base, top: 0 });
 
@@ -75,20 +75,20 @@ export function VirtualTable(props: VirtualTableProps): JSX.Element {
     const element = scroller.current!;
     const shift = (last.current.base - base) * rowHeight;
     last.current.base = base;
-    const wanted = isAtEnd ? element.scrollHeight : last.current.top + shift;
-    if (Math.abs(element.scrollTop - wanted) >= 1) element.scrollTop = wanted;
+    const targetTop = isAtEnd ? element.scrollHeight : last.current.top + shift;
+    if (Math.abs(element.scrollTop - targetTop) >= 1) element.scrollTop = targetTop;
     if (element.scrollTop !== last.current.top) measure();
   }, [base, count, height, isAtEnd]);
   useLayoutEffect(() => {
-    if (chosen === null || height === 0) return;
+    if (selected === null || height === 0) return;
     const element = scroller.current!;
-    const start = chosen * rowHeight;
+    const start = selected * rowHeight;
     if (start < element.scrollTop) element.scrollTop = start;
     else if (start + rowHeight > element.scrollTop + height) {
       element.scrollTop = start + rowHeight - height;
     }
     measure();
-  }, [choice?.chosenId, height]);
+  }, [choice?.selectedId, height]);
 
   const from = Math.max(0, Math.floor(top / rowHeight) - SPARE_ROWS);
   const to = Math.min(count, Math.ceil((top + height) / rowHeight) + SPARE_ROWS);
@@ -101,7 +101,7 @@ export function VirtualTable(props: VirtualTableProps): JSX.Element {
 
   const onScroll = () => {
     const element = scroller.current;
-    // The event comes with the next frame. The page may have been left by then.
+    // Scroll events fire in the next frame, so the table may already be unmounted.
     if (element === null) return;
     const isByUser = Math.abs(element.scrollTop - last.current.top) >= 1;
     measure();
@@ -121,7 +121,7 @@ export function VirtualTable(props: VirtualTableProps): JSX.Element {
       {...(choice !== undefined && {
         tabIndex: 0,
         onKeyDown: choice.onKeyDown,
-        "aria-activedescendant": choice.chosenId,
+        "aria-activedescendant": choice.selectedId,
       })}
     >
       <div class="virtual-head" role="rowgroup">{head}</div>

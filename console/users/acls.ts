@@ -1,27 +1,27 @@
 /**
- * Rights as sentences.
+ * ACL presets and formatting.
  *
  * @module
  */
 
 import type { AclBinding } from "../api/mod.ts";
 
-/** Whoever has this right may do everything. */
-export const ADMINISTRATOR: Readonly<AclBinding> = aclEntryOf("alter", "cluster", "");
+/** The ACL that makes a user a superuser. */
+export const SUPERUSER: Readonly<AclBinding> = aclEntryOf("alter", "cluster", "");
 
-/** Rights that many users need, by the words for them. */
+/** Common sets of ACLs, by label. */
 export const COMMON_ACLS: Readonly<Record<string, readonly AclBinding[]>> = {
-  "Nothing yet": [],
+  "None": [],
   "Read all topics": [aclEntryOf("read", "topic", "*"), aclEntryOf("read", "group", "*")],
   "Read and write all topics": [
     aclEntryOf("read", "topic", "*"),
     aclEntryOf("write", "topic", "*"),
     aclEntryOf("read", "group", "*"),
   ],
-  "Administer the cluster": [ADMINISTRATOR],
+  "Superuser": [SUPERUSER],
 };
 
-/** Makes a right. @param name A name, or the beginning of names with `*` behind it. */
+/** Creates an ACL binding. @param name A resource name, or a prefix followed by `*`. */
 export function aclEntryOf(
   operation: AclBinding["operation"],
   resource: AclBinding["resource"],
@@ -30,26 +30,26 @@ export function aclEntryOf(
   return { operation, resource, name: resource === "cluster" ? "" : name };
 }
 
-/** What a user may do, in one line: `read, write topics shop.*`. */
-export function aclsText(rights: readonly AclBinding[]): string {
-  if (rights.some((right) => isSame(right, ADMINISTRATOR))) return "everything: administrator";
+/** Summarizes a user's ACLs in one line: `read, write topics shop.*`. */
+export function aclsText(acls: readonly AclBinding[]): string {
+  if (acls.some((acl) => isSame(acl, SUPERUSER))) return "superuser";
   const byTarget = new Map<string, string[]>();
-  for (const right of rights) {
-    const target = targetText(right);
-    byTarget.set(target, [...byTarget.get(target) ?? [], right.operation]);
+  for (const acl of acls) {
+    const target = targetText(acl);
+    byTarget.set(target, [...byTarget.get(target) ?? [], acl.operation]);
   }
   return [...byTarget].map(([target, operations]) => `${operations.join(", ")} ${target}`)
-    .join("; ") || "nothing";
+    .join("; ") || "none";
 }
 
-/** What a right is about: `all topics`, `topics shop.*`, `group billing`. */
+/** Formats the resource pattern of an ACL: `all topics`, `topics shop.*`, `group billing`. */
 export function targetText({ name, resource }: AclBinding): string {
   if (resource === "cluster") return "the cluster";
   if (name === "*") return `all ${resource}s`;
   return `${resource}${name.endsWith("*") ? "s" : ""} ${name}`;
 }
 
-/** Whether both are the same right. */
+/** Whether two ACL bindings are equal. */
 export function isSame(a: AclBinding, b: AclBinding): boolean {
   return a.operation === b.operation && targetText(a) === targetText(b);
 }

@@ -1,5 +1,5 @@
 /**
- * Users, and what each may do.
+ * User pages: the user list, passwords and ACLs.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * One user: rights, password, and removal.
+ * The page of one user.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import {
   Icon,
   Input,
   ItemPage,
-  Remark,
+  Notice,
   Select,
   Table,
 } from "../ui/mod.ts";
@@ -30,7 +30,7 @@ import { aclEntryOf, isSame, targetText } from "./acls.ts";
 
 const REFRESH_MS = 10_000;
 
-/** See above. */
+/** Shows and edits a user's ACLs, changes the password, and removes the user. */
 export function UserPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<User>(apiPath(["users", name]), REFRESH_MS);
   const [dialog, setDialog] = useState<"password" | "remove" | null>(null);
@@ -38,7 +38,7 @@ export function UserPage({ name }: { name: string }): JSX.Element {
   const close = () => setDialog(null);
   const alterAcls = async (change: { add?: AclBinding[]; remove?: AclBinding[] }) => {
     try {
-      await request(apiPath(["users", name, "rights"]), { method: "POST", body: change });
+      await request(apiPath(["users", name, "acls"]), { method: "POST", body: change });
       setProblem(null);
       polled.refresh();
     } catch (error) {
@@ -53,24 +53,24 @@ export function UserPage({ name }: { name: string }): JSX.Element {
       actions={
         <>
           <button type="button" onClick={() => setDialog("remove")}>Remove…</button>
-          <button type="button" onClick={() => setDialog("password")}>New password…</button>
+          <button type="button" onClick={() => setDialog("password")}>Change password…</button>
         </>
       }
     >
-      {({ rights }) => (
+      {({ acls }) => (
         <div class="scroll">
-          {problem !== null && <Remark isWarning>{problem}</Remark>}
-          <Rights rights={rights} onRemove={(right) => void alterAcls({ remove: [right] })} />
-          <NewAcl rights={rights} onAdd={(right) => void alterAcls({ add: [right] })} />
+          {problem !== null && <Notice isWarning>{problem}</Notice>}
+          <AclTable acls={acls} onRemove={(acl) => void alterAcls({ remove: [acl] })} />
+          <NewAcl acls={acls} onAdd={(acl) => void alterAcls({ add: [acl] })} />
           {dialog === "password" && <PasswordDialog name={name} onClose={close} />}
           {dialog === "remove" && (
             <DeleteDialog
               path={["users", name]}
               title={`Remove ${name}?`}
-              action="Remove the user"
+              action="Remove user"
               onClose={close}
             >
-              <p>The user is logged out everywhere, and all rights are revoked.</p>
+              <p>This closes the user's sessions and deletes the user's ACLs.</p>
             </DeleteDialog>
           )}
         </div>
@@ -79,47 +79,47 @@ export function UserPage({ name }: { name: string }): JSX.Element {
   );
 }
 
-function Rights(
-  { onRemove, rights }: { rights: readonly AclBinding[]; onRemove: (right: AclBinding) => void },
+function AclTable(
+  { onRemove, acls }: { acls: readonly AclBinding[]; onRemove: (acl: AclBinding) => void },
 ): JSX.Element {
-  if (rights.length === 0) return <p class="quiet">This user may do nothing yet.</p>;
-  const revoke = (right: AclBinding) => (
+  if (acls.length === 0) return <p class="quiet">This user has no ACLs.</p>;
+  const revoke = (acl: AclBinding) => (
     <button
       type="button"
       class="plain icon-only"
-      aria-label={`Revoke: ${right.operation} ${targetText(right)}`}
-      onClick={() => onRemove(right)}
+      aria-label={`Revoke: ${acl.operation} ${targetText(acl)}`}
+      onClick={() => onRemove(acl)}
     >
       <Icon name="close" />
     </button>
   );
   return (
     <Table
-      kind="rights"
+      kind="acls"
       columns={[
-        ["May", ({ operation }) => operation],
-        ["On", targetText],
+        ["Operation", ({ operation }) => operation],
+        ["Resource", targetText],
         ["Revoke", revoke, "number"],
       ]}
-      rows={rights}
+      rows={acls}
     />
   );
 }
 
 function NewAcl(
-  { onAdd, rights }: { rights: readonly AclBinding[]; onAdd: (right: AclBinding) => void },
+  { onAdd, acls }: { acls: readonly AclBinding[]; onAdd: (acl: AclBinding) => void },
 ): JSX.Element {
   const [operation, setOperation] = useState<AclBinding["operation"]>("read");
   const [resource, setResource] = useState<AclBinding["resource"]>("topic");
   const [name, setName] = useState("");
-  const right = aclEntryOf(operation, resource, name);
+  const acl = aclEntryOf(operation, resource, name);
   const add = (event: Event) => {
     event.preventDefault();
-    onAdd(right);
+    onAdd(acl);
     setName("");
   };
   return (
-    <form class="new-right" onSubmit={add}>
+    <form class="new-acl" onSubmit={add}>
       <Select label="Operation" options={OPERATIONS} value={operation} onChange={setOperation} />
       <Select label="Resource" options={RESOURCES} value={resource} onChange={setResource} />
       {resource !== "cluster" && (
@@ -131,7 +131,7 @@ function NewAcl(
           onText={setName}
         />
       )}
-      <button type="submit" disabled={rights.some((other) => isSame(other, right))}>Grant</button>
+      <button type="submit" disabled={acls.some((other) => isSame(other, acl))}>Grant</button>
     </form>
   );
 }
@@ -145,11 +145,11 @@ function PasswordDialog({ name, onClose }: { name: string; onClose: () => void }
   return (
     <Dialog
       title={`New password for ${name}`}
-      action="Change the password"
+      action="Change password"
       onClose={onClose}
       onSubmit={change}
     >
-      <Field label="Password" hint="Connections with the old one are logged out.">
+      <Field label="Password" hint="Sessions that used the old password are closed.">
         <Input
           type="password"
           autofocus

@@ -11,22 +11,22 @@ import { apiPath, request, type UserPage } from "../api/mod.ts";
 import { Dialog, Empty, Field, go, Icon, Input, linkTo, ListView, Select } from "../ui/mod.ts";
 import { aclsText, COMMON_ACLS } from "./acls.ts";
 
-/** Its rights are those of everybody who hasn't logged in. */
+/** The principal of unauthenticated clients. */
 const ANONYMOUS = "anonymous";
 const SOURCE = { path: "users", itemsOf: ({ users }: UserPage) => users, onRead: () => {} };
 
-/** See above. */
+/** Lists the users with their ACLs. */
 export function UsersPage(): JSX.Element {
   const [isCreating, setCreating] = useState(false);
   return (
     <ListView
       source={SOURCE}
       one="user"
-      columns={[["May", ({ rights }) => aclsText(rights)]]}
-      remarks={({ canLogIn, name }) =>
+      columns={[["ACLs", ({ acls }) => aclsText(acls)]]}
+      badges={({ canLogIn, name }) =>
         !canLogIn && (
           <span class="quiet">
-            {name === ANONYMOUS ? "everybody without a login" : "no password"}
+            {name === ANONYMOUS ? "unauthenticated clients" : "no password"}
           </span>
         )}
       button={
@@ -36,10 +36,10 @@ export function UsersPage(): JSX.Element {
       }
       isCreatedExternally
       whenEmpty={
-        <Empty title="Everybody has full access">
+        <Empty title="Authentication is disabled">
           <p>
-            There are no users yet, so whoever reaches a node may do everything. The first user is
-            made on a node's own machine. From then on everybody must log in:
+            The cluster has no users, so any client that can reach a node has full access. To
+            require authentication, create the first user on a node's host:
           </p>
           <pre class="command">
             {"walrus cli --data-dir DIRECTORY users add NAME\n" +
@@ -58,25 +58,25 @@ export function UsersPage(): JSX.Element {
   );
 }
 
-/** The form that creates a user. */
+/** The dialog that creates a user. */
 function CreateUserDialog(
   { onClose, onCreated }: { onClose: () => void; onCreated: (name: string) => void },
 ): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
-  const [may, setMay] = useState("Nothing yet");
-  /** The user that is there already, if only the rights are missing. */
+  const [preset, setPreset] = useState("None");
+  /** The name of the user that was already created, so that a retry only adds the ACLs. */
   const created = useRef("");
   const create = async () => {
     if (created.current !== name) {
-      // Otherwise it would change the password of a user who has this name.
+      // Without this header, the request would change the password of an existing user with this name.
       const headers = { "if-none-match": "*" };
       await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } });
       created.current = name;
     }
-    const add = COMMON_ACLS[may]!;
+    const add = COMMON_ACLS[preset]!;
     if (add.length > 0) {
-      await request(apiPath(["users", name, "rights"]), { method: "POST", body: { add } });
+      await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } });
     }
     onCreated(name);
   };
@@ -94,8 +94,8 @@ function CreateUserDialog(
           onText={setPassword}
         />
       </Field>
-      <Field label="May" hint="You can choose single topics afterwards.">
-        <Select options={Object.keys(COMMON_ACLS)} value={may} onChange={setMay} />
+      <Field label="ACLs" hint="You can grant access to individual topics later.">
+        <Select options={Object.keys(COMMON_ACLS)} value={preset} onChange={setPreset} />
       </Field>
     </Dialog>
   );

@@ -1,19 +1,19 @@
-# A cluster of three nodes on one machine. Clients on this machine use localhost:9091 to localhost:9093. Clients in
-# containers of this network use walrus-1:8080 to walrus-3:8080.
-# First build the image with the Dockerfile in this folder, then run:
+# A three-node cluster on one host. Clients on the host use localhost:9091 to localhost:9093. Clients in containers on
+# this network use walrus-1:8080 to walrus-3:8080.
+# Build the image with the Dockerfile in this directory, then run:
 #   openssl rand -hex 32 > password
 #   docker compose up
 #   walrus cli --password-file password --addr 127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093
-# The web console is at http://localhost:9091. Log in with this password, and without a name.
+# The web console is at http://localhost:9091. Log in with this password and an empty user name.
 #
-# The first node in --join makes the cluster. If it ever loses its volume, it finds the cluster at the others.
+# The first node in --join bootstraps the cluster. If it loses its volume, it rejoins through the other nodes.
 #
-# Kafka clients need a user, with rights:
+# Kafka clients need a user with ACLs:
 #   walrus cli --password-file password --addr 127.0.0.1:9091 users add carol
 #   walrus cli --password-file password --addr 127.0.0.1:9091 grant carol alter cluster
 #
-# Docker blocks io_uring by default, so the nodes use plain file calls, which are slower. To allow io_uring, add this to
-# each service: security_opt: [seccomp=unconfined]
+# Docker blocks io_uring by default, so the nodes fall back to slower file I/O. To allow io_uring, add this to each
+# service: security_opt: [seccomp=unconfined]
 name: walrus
 
 services:

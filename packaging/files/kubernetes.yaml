@@ -1,12 +1,12 @@
-# A cluster of three nodes for Kubernetes 1.32 or newer: pods walrus-1 to walrus-3, one per zone where there are zones.
-# Build the image with the Dockerfile in this folder, push it, and write its name below. Then run:
+# A three-node cluster for Kubernetes 1.32 or newer: pods walrus-1 to walrus-3, spread across zones if possible.
+# Build the image with the Dockerfile in this directory, push it, and set its name below. Then run:
 #   kubectl create secret generic walrus --from-literal=password=$(openssl rand -hex 32)
 #   kubectl apply -f kubernetes.yaml
 #   kubectl rollout status statefulset/walrus
 #   kubectl exec walrus-1 -- walrus cli check
-# OPERATIONS.md, "Kubernetes", has the rest.
+# For details, see docs/operating/kubernetes.md.
 
-# What programs in Kubernetes connect to: walrus:8080.
+# The service for clients inside Kubernetes: walrus:8080.
 apiVersion: v1
 kind: Service
 metadata:
@@ -17,7 +17,7 @@ spec:
   ports:
     - { name: clients, port: 8080 }
 ---
-# Gives each node a name of its own, also before it is ready: nodes must reach each other first.
+# A headless service that publishes each pod's DNS name before it is ready, because readiness requires a quorum.
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,7 +31,7 @@ spec:
     - { name: clients, port: 8080 }
     - { name: raft, port: 6000 }
 ---
-# Drains and upgrades of machines stop one node at a time.
+# Limits host drains and upgrades to one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -48,11 +48,11 @@ metadata:
 spec:
   serviceName: walrus-nodes
   replicas: 3
-  # Pods count from 1, as nodes do.
+  # Pod ordinals start at 1, like node ids.
   ordinals: { start: 1 }
-  # After a power cut no node is ready before a majority runs, so they must start together.
+  # After a full outage, no node is ready until a majority is running, so the pods must start in parallel.
   podManagementPolicy: Parallel
-  # Time to catch up before an upgrade stops the next node.
+  # Time for a node to catch up before a rolling update stops the next one.
   minReadySeconds: 30
   selector:
     matchLabels: { app: walrus }
@@ -60,10 +60,10 @@ spec:
     metadata:
       labels: { app: walrus }
     spec:
-      # Otherwise Kubernetes sets variables like WALRUS_PORT for its services, and nodes take them for settings.
+      # Otherwise Kubernetes injects service variables such as WALRUS_PORT, which nodes would read as settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The node hands over what it leads before it ends.
+      # Time for a controlled shutdown, in which the node transfers leadership.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -71,7 +71,7 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        # It forbids io_uring, so nodes use plain file calls, which are slower. Unconfined allows it.
+        # This profile blocks io_uring, so nodes fall back to slower file I/O. Use Unconfined to allow it.
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
@@ -97,7 +97,7 @@ spec:
             - name: WALRUS_NODE_ID
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
-            # The first one makes the cluster. If it ever loses its volume, it finds the cluster at the others.
+            # The first node bootstraps the cluster. If it loses its volume, it rejoins through the other nodes.
             - name: WALRUS_JOIN
               value: >-
                 walrus-1.walrus-nodes.$(POD_NAMESPACE).svc:6000,
@@ -117,7 +117,7 @@ spec:
           ports:
             - { name: clients, containerPort: 8080 }
             - { name: raft, containerPort: 6000 }
-          # A node with much data reads its journal first. It has ten minutes for that.
+          # Allows ten minutes for journal recovery on a node with a large data directory.
           startupProbe:
             httpGet: { path: /live, port: clients }
             periodSeconds: 5
@@ -131,7 +131,7 @@ spec:
             httpGet: { path: /ready, port: clients }
             periodSeconds: 5
             timeoutSeconds: 5
-          # The node takes its memory budget from this limit. See "Memory" in OPERATIONS.md.
+          # The node derives its memory budget from this limit. See docs/operating/memory.md.
           resources:
             requests: { cpu: 500m, memory: 1Gi }
             limits: { memory: 1Gi }

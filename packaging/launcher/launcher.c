@@ -1,7 +1,7 @@
 /*
- * The start of the executable, if `deno compile` can't make one. At the first start it unpacks the runtime, the program and the
- * shim into a cache folder. Then it executes the runtime in the same process, so that process id, signals and exit code are
- * those of the program.
+ * The entry point of the self-extracting executable, which is built if `deno compile` is unavailable. On its first start
+ * it extracts the runtime, the program and the shim into a cache directory. It then calls execv on the runtime, so the
+ * program keeps the process id, receives signals directly, and sets the exit code.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -13,12 +13,12 @@
 
 #include "cache.h"
 
-/* Names of the members, as in packaging/launcher_form.ts. The runtime is called `walrus`, for process lists. */
+/* Member names, as in packaging/launcher_form.ts. The runtime is named `walrus`, because `ps` shows that name. */
 #define RUNTIME "walrus"
 #define PROGRAM "walrus.js"
 #define SHIM "walrus_shim.so"
 
-/* With these flags the runtime loads only the program, and no files from the user's folders. */
+/* These flags make the runtime load only the program, and no files from the user's directories. */
 static const char *const FLAGS[] = {
     "run",           "--quiet",       "--allow-all", "--no-config", "--no-lock", "--no-prompt",
     "--cached-only", "--no-remote",   "--no-npm",
@@ -35,8 +35,8 @@ static char *path_of(const char *folder, const char *name) {
 }
 
 /*
- * Blocks signals until the node listens for them, which takes some tenths of a second. Otherwise a signal would kill the
- * process, or have no effect if it is the first process of a container. Blocked signals stay pending, also across execv, until
+ * Blocks signals until the node installs its handlers, a few hundred milliseconds later. Otherwise a signal would kill
+ * the process, or be ignored if it is PID 1 in a container. Blocked signals stay pending across execv, until
  * cli/process_signals.ts unblocks them.
  */
 static int hold_signals(void) {
@@ -54,9 +54,9 @@ int main(int argc, char **argv) {
     return 1;
   }
   static struct payload payload;
-  const char *wrong = payload_open(&payload);
-  if (wrong != NULL) {
-    fprintf(stderr, "walrus: %s\n", wrong);
+  const char *error = payload_open(&payload);
+  if (error != NULL) {
+    fprintf(stderr, "walrus: %s\n", error);
     return 1;
   }
   static char folder[PATH_BYTES_MAX];
@@ -82,7 +82,7 @@ int main(int argc, char **argv) {
   for (size_t i = 0; i < user_count; i++) args[count++] = argv[i + 1];
   execv(runtime, (char *const *)args);
   /* The kernel also reports "no such file" if the dynamic loader is missing. */
-  fprintf(stderr, "walrus: %s can't be started: %s%s\n", runtime, strerror(errno),
+  fprintf(stderr, "walrus: Failed to start %s: %s%s\n", runtime, strerror(errno),
           errno == ENOENT ? " (it needs glibc: on Alpine, use a Debian-based image)" : "");
   return 1;
 }

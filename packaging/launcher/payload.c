@@ -14,7 +14,7 @@
 #define CODEC_STORED 0
 #define CODEC_ZSTD 1
 #define CHUNK_BYTES (1u << 20)
-#define CUT_OFF "The executable was cut off or changed. Download it again."
+#define TRUNCATED "The executable is truncated or modified. Download it again."
 
 struct trailer {
   char magic[8];
@@ -36,25 +36,25 @@ const char *payload_open(struct payload *payload) {
   int fd = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
   if (fd < 0) return "Can't read the executable through /proc/self/exe: is /proc mounted?";
   struct stat stat;
-  if (fstat(fd, &stat) != 0 || stat.st_size < (off_t)sizeof(struct trailer)) return CUT_OFF;
+  if (fstat(fd, &stat) != 0 || stat.st_size < (off_t)sizeof(struct trailer)) return TRUNCATED;
   uint64_t size = (uint64_t)stat.st_size;
   const uint8_t *file = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
   close(fd);
-  if (file == MAP_FAILED) return "Can't map the executable: there is not enough memory.";
+  if (file == MAP_FAILED) return "Can't map the executable: out of memory.";
 
   struct trailer trailer;
   memcpy(&trailer, file + size - sizeof(trailer), sizeof(trailer));
-  if (memcmp(trailer.magic, "WALRUSX1", 8) != 0) return CUT_OFF;
+  if (memcmp(trailer.magic, "WALRUSX1", 8) != 0) return TRUNCATED;
   uint64_t table_length = trailer.member_count * sizeof(struct member);
   if (trailer.member_count == 0 || trailer.member_count > MEMBERS_MAX ||
       trailer.stream_offset > size || trailer.stream_length > size ||
       trailer.stream_offset + trailer.stream_length + table_length + sizeof(trailer) != size ||
       !is_plain_name(trailer.folder, FOLDER_NAME_BYTES)) {
-    return CUT_OFF;
+    return TRUNCATED;
   }
   memcpy(payload->members, file + trailer.stream_offset + trailer.stream_length, table_length);
   for (uint32_t i = 0; i < trailer.member_count; i++) {
-    if (!is_plain_name(payload->members[i].name, MEMBER_NAME_BYTES)) return CUT_OFF;
+    if (!is_plain_name(payload->members[i].name, MEMBER_NAME_BYTES)) return TRUNCATED;
   }
   payload->stream = file + trailer.stream_offset;
   payload->stream_length = trailer.stream_length;
@@ -82,12 +82,12 @@ static int walk_zstd(const struct payload *payload, payload_sink sink, void *con
   ZSTD_DCtx *decoder = ZSTD_createDCtx();
   int error = chunk == NULL || decoder == NULL ? ENOMEM : 0;
   ZSTD_inBuffer input = {payload->stream, payload->stream_length, 0};
-  size_t wanted = 1; /* 0 once the frame is complete */
-  while (error == 0 && wanted != 0) {
+  size_t remaining = 1; /* 0 once the frame is complete */
+  while (error == 0 && remaining != 0) {
     ZSTD_outBuffer output = {chunk, CHUNK_BYTES, 0};
     size_t before = input.pos;
-    wanted = ZSTD_decompressStream(decoder, &output, &input);
-    if (ZSTD_isError(wanted) || (output.pos == 0 && input.pos == before)) {
+    remaining = ZSTD_decompressStream(decoder, &output, &input);
+    if (ZSTD_isError(remaining) || (output.pos == 0 && input.pos == before)) {
       error = EBADMSG;
     } else {
       error = sink(context, chunk, output.pos);

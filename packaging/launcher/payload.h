@@ -1,9 +1,9 @@
 /*
- * The payload: the files that follow the launcher's own code in the executable.
+ * The payload: the files that are appended to the launcher in the executable.
  *
  *   the file      | launcher (ELF) | stream | table | trailer |
  *
- *   stream        the members' bytes, one after the other, as one zstd frame (codec 1) or uncompressed (codec 0)
+ *   stream        the concatenated members, as one zstd frame (codec 1) or uncompressed (codec 0)
  *   table         for each member, 64 bytes:
  *                   0  48  name, padded with zeros
  *                  48   8  length in bytes, little-endian
@@ -11,11 +11,11 @@
  *                  60   4  zero
  *   trailer       the file's last 96 bytes:
  *                   0   8  "WALRUSX1"
- *                   8   8  where the stream begins, in bytes from the file's start
+ *                   8   8  file offset of the stream in bytes
  *                  16   8  length of the stream in bytes
  *                  24   4  codec
  *                  28   4  number of members
- *                  32  64  name of the cache folder: version and content hash, padded with zeros
+ *                  32  64  name of the cache directory: version and content hash, padded with zeros
  *
  * packaging/payload.ts writes it.
  */
@@ -45,13 +45,13 @@ struct payload {
   char folder[FOLDER_NAME_BYTES];
 };
 
-/* Called with the next bytes of the stream. Returns 0, or an errno that ends the walk. */
+/* Called with the next chunk of the stream. Returns 0, or an errno that stops the walk. */
 typedef int (*payload_sink)(void *context, const uint8_t *bytes, size_t length);
 
 /* Maps the payload of the running executable. Returns NULL, or an error message for the user. */
 const char *payload_open(struct payload *payload);
 
-/* Passes the bytes of all members to the sink. Returns 0, the sink's errno, or EBADMSG for a damaged stream. */
+/* Passes the bytes of all members to the sink. Returns 0, the sink's errno, or EBADMSG for a corrupt stream. */
 int payload_walk(const struct payload *payload, payload_sink sink, void *context);
 
 #endif

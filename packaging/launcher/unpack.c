@@ -11,7 +11,7 @@
 #define BOOT_FILE "boot"
 #define BOOT_ID_BYTES_MAX 64
 
-/* State of a walk through the payload: the current member, its open file, and how much of it is done. */
+/* State of a walk through the payload: the current member, its open file, and the offset within it. */
 struct cursor {
   const struct payload *payload;
   int folder;
@@ -36,7 +36,7 @@ static int open_to_write(struct cursor *cursor, const struct member *member) {
   int flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC;
   cursor->fd = openat(cursor->folder, member->name, flags, member->mode & 0700);
   if (cursor->fd < 0) return errno;
-  /* Allocate the whole file, to notice a full disk at once. Some file systems can't do that, so ignore other errors. */
+  /* Preallocate the file to detect a full disk early. Ignore other errors: not all file systems support this. */
   int error = posix_fallocate(cursor->fd, 0, (off_t)member->length);
   return error == ENOSPC ? error : 0;
 }
@@ -114,7 +114,7 @@ int unpack_compare(int folder, const struct payload *payload) {
   return walk(folder, payload, sink_compare);
 }
 
-/* Reads a short file. Returns its length, or 0 if it can't be read. */
+/* Reads a small file. Returns its length, or 0 on error. */
 static size_t read_text(int folder, const char *path, char text[BOOT_ID_BYTES_MAX]) {
   int fd = openat(folder, path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
   ssize_t length = fd < 0 ? 0 : read(fd, text, BOOT_ID_BYTES_MAX);

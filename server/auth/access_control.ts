@@ -57,7 +57,7 @@ export interface AccessControlParts {
   readonly isProxy?: ((host: string) => boolean) | undefined;
   /** Throttles calls that store state, per user. Default: no throttling. */
   readonly storageQuotas?: StorageQuotas | undefined;
-  readonly wrong: LoginThrottle;
+  readonly loginThrottle: LoginThrottle;
   readonly random: Random;
 }
 
@@ -203,12 +203,12 @@ export class AccessControl {
     const user = this.findUser(name);
     // Check a dummy credential for an unknown user, so that timing doesn't reveal which users exist.
     const credential = user?.credentials[0] ?? this.#unknown(name, "SCRAM-SHA-256");
-    const isRight = await this.#passwordChecks.check({
+    const isValid = await this.#passwordChecks.check({
       credential,
       password,
       host: networkOf(client),
     });
-    return isRight && user !== undefined ? this.callerOf(user) : null;
+    return isValid && user !== undefined ? this.callerOf(user) : null;
   }
 
   /** @throws {UnavailableError} if this node's user table may be stale. */

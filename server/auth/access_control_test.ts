@@ -23,7 +23,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 
 class World {
   readonly state: MetadataState;
-  readonly wrong = new LoginThrottle({
+  readonly loginThrottle = new LoginThrottle({
     clock: new SimClock(),
     logger: silentLogger,
     random: new SeededRandom(1),
@@ -36,7 +36,7 @@ class World {
     fetch: () => Promise.resolve({ bytes: bytes("hello"), count: 1 }),
   });
 
-  /** @param options.state Metadata of another node. */
+  /** @param options.state Another node's metadata, to share with this one. */
   constructor({ passwords = [], localToken = "token", state = new MetadataState() }: {
     passwords?: string[];
     localToken?: string;
@@ -51,7 +51,7 @@ class World {
       passwords: new Passwords(passwords),
       localToken,
       isProxy: (host) => host === "127.0.0.9",
-      wrong: this.wrong,
+      loginThrottle: this.loginThrottle,
       random: new RealRandom(),
     });
   }
@@ -86,7 +86,7 @@ class World {
 
 const fetchLogs = (broker: Broker) => broker.fetch("logs", { offset: 0, count: 1, maxBytes: 1 });
 
-Deno.test("An open cluster serves everybody, but only its owner can make the first user", async () => {
+Deno.test("An open cluster serves all clients, but only its owner can create the first user", async () => {
   const world = new World();
   const access = world.open();
   assert.deepEqual([access.mustLogIn, access.user], [false, null]);
@@ -102,7 +102,7 @@ Deno.test("An open cluster serves everybody, but only its owner can make the fir
   assert.equal(access.broker(), access.broker(), "the same one for each request");
 });
 
-Deno.test("An open cluster refuses every login in the same way, and takes none for a wrong password", async () => {
+Deno.test("An open cluster rejects all logins with the same error, and counts none as a failed login", async () => {
   const world = new World();
   const scram = world.open().startScram("SCRAM-SHA-256");
   const client = new ScramClient("SCRAM-SHA-256", { user: "alice", password: "sesame" });
@@ -120,10 +120,10 @@ Deno.test("An open cluster refuses every login in the same way, and takes none f
       return error instanceof UnauthenticatedError;
     });
   }
-  assert.equal(world.wrong.count, 0);
+  assert.equal(world.loginThrottle.count, 0);
 });
 
-Deno.test("The first user closes the cluster for everybody but what anonymous may do", async () => {
+Deno.test("Creating the first user restricts unauthenticated clients to the ACLs of anonymous", async () => {
   const world = new World();
   const [before, waiting] = [world.open(), world.open()];
   const broker = waiting.broker();
@@ -137,7 +137,7 @@ Deno.test("The first user closes the cluster for everybody but what anonymous ma
   await assert.rejects(before.broker().deleteTopic("logs"), ForbiddenError);
 });
 
-Deno.test("A user logs in by AUTH, by name and password, and by SCRAM", async () => {
+Deno.test("A user can authenticate with AUTH, with a username and password, and with SCRAM", async () => {
   const world = new World({ passwords: ["the cluster's password"] });
   await world.put("alice", "two words");
   const text = world.open();
@@ -153,12 +153,12 @@ Deno.test("A user logs in by AUTH, by name and password, and by SCRAM", async ()
   const client = new ScramClient("SCRAM-SHA-256", { user: "alice", password: "two words" });
   const challenge = await exchange.next(bytes(client.first()));
   assert.equal(scram.user, null);
-  const answer = await exchange.next(bytes(client.final(new TextDecoder().decode(challenge))));
-  client.mustBeServer(new TextDecoder().decode(answer));
+  const response = await exchange.next(bytes(client.final(new TextDecoder().decode(challenge))));
+  client.mustBeServer(new TextDecoder().decode(response));
   assert.deepEqual([scram.user, exchange.isDone], ["alice", true]);
 });
 
-Deno.test("A login by SCRAM that begins in a wrong way is refused, and no error of the node", async () => {
+Deno.test("A malformed first SCRAM message is rejected without an internal error", async () => {
   const world = new World();
   await world.put("alice", "sesame");
   for (const first of ["", "p=tls-unique,,n=alice,r=x", "n,a=bob,n=alice,r=x"]) {
@@ -167,7 +167,7 @@ Deno.test("A login by SCRAM that begins in a wrong way is refused, and no error 
   }
 });
 
-Deno.test("A wrong password, an unknown user and a wrong proof get the same answer, and are counted", async () => {
+Deno.test("An invalid password, an unknown user and an invalid proof get the same error and are counted", async () => {
   const world = new World();
   await world.put("alice", "sesame");
   const attempts: ((access: Access) => Promise<void>)[] = [
@@ -179,7 +179,7 @@ Deno.test("A wrong password, an unknown user and a wrong proof get the same answ
   ];
   const messages = new Set<string>();
   for (const [host, attempt] of attempts.entries()) {
-    // Otherwise the later ones would have to wait.
+    // Otherwise the later attempts would be throttled.
     const access = world.open(`10.0.0.${host}`);
     const error = await attempt(access).catch((error) => error);
     assert.ok(error instanceof UnauthenticatedError);
@@ -187,13 +187,13 @@ Deno.test("A wrong password, an unknown user and a wrong proof get the same answ
     assert.equal(access.user, null);
   }
   assert.equal(messages.size, 1);
-  assert.equal(world.wrong.count, attempts.length);
+  assert.equal(world.loginThrottle.count, attempts.length);
 });
 
-Deno.test("Who has the node's token doesn't wait for wrong passwords from the same host", async () => {
+Deno.test("The owner token bypasses login throttling for its host", async () => {
   const world = new World({ passwords: ["the cluster's password"] });
-  for (let i = 0; i < 10; i++) world.wrong.recordFailure({ remote: "127.0.0.1:1" }, "");
-  // The clock stands still, so a login that waits doesn't end.
+  for (let i = 0; i < 10; i++) world.loginThrottle.recordFailure({ remote: "127.0.0.1:1" }, "");
+  // The clock doesn't advance, so a throttled login never completes.
   const [owner, waiting] = [world.open(), world.open()];
   waiting.logInWith(bytes("the cluster's password"));
   owner.logInWith(bytes("token"));
@@ -201,7 +201,7 @@ Deno.test("Who has the node's token doesn't wait for wrong passwords from the sa
   assert.deepEqual([owner.user, waiting.user], [LOCAL_OWNER, null]);
 });
 
-Deno.test("The owner token gives access only from the node's own machine", async () => {
+Deno.test("The owner token grants access only from the node's own host", async () => {
   const nowMs = 1e12, first = new World(), owner = first.open();
   await owner.logInWith(bytes("token"));
   const session = await owner.issueToken(bytes("token"), nowMs + 5000);
@@ -234,7 +234,7 @@ Deno.test("The owner token gives access only from the node's own machine", async
   assert.equal(elsewhere.user, CLUSTER_OWNER);
 });
 
-Deno.test("A change of rights applies at once, also to a broker that is in use", async () => {
+Deno.test("An ACL change applies immediately, even to a broker that is already in use", async () => {
   const world = new World();
   await world.put("alice", "sesame");
   await world.put("bob", "sesame");
@@ -250,7 +250,7 @@ Deno.test("A change of rights applies at once, also to a broker that is in use",
   await fetchLogs(broker);
 });
 
-Deno.test("A user that is removed or gets another password is logged out, and no old login comes back", async () => {
+Deno.test("Deleting a user or changing its password permanently invalidates its logins", async () => {
   const world = new World();
   await world.put("alice", "sesame");
   await world.put("bob", "sesame");
@@ -269,7 +269,7 @@ Deno.test("A user that is removed or gets another password is logged out, and no
   assert.ok(second.mustLogIn, "it is another user");
 });
 
-Deno.test("A login is resumed at any node, until the time is over or the password changes", async () => {
+Deno.test("A session token is valid on any node until it expires or the password changes", async () => {
   const nowMs = 1e12;
   const world = new World();
   const { state } = world;
@@ -322,7 +322,7 @@ Deno.test("A login is resumed at any node, until the time is over or the passwor
   assert.equal(await resume(last), null);
 });
 
-Deno.test("A login with the cluster's password is resumed at all nodes that still accept it", async () => {
+Deno.test("A session token for the cluster password is valid on all nodes that still accept that password", async () => {
   const [one, both, changed] = [["old"], ["new", "old"], ["new"]].map((passwords) =>
     new World({ passwords })
   ) as [World, World, World];
@@ -336,22 +336,22 @@ Deno.test("A login with the cluster's password is resumed at all nodes that stil
   }
 });
 
-Deno.test("A node that has just started doesn't take a cluster with users for an open one", async () => {
+Deno.test("A node that has just started doesn't treat a cluster with users as open", async () => {
   const world = new World();
   world.areUsersKnown = false;
   assert.ok(!world.open().mustLogIn, "it has never heard of users");
   world.mayHaveUsers = true;
   const access = world.open();
   assert.ok(access.mustLogIn);
-  // Kafka clients look for another node then. They may have rights without a login, and would take a refusal for final.
+  // Kafka clients then try another node. They may have anonymous access, and would treat a denial as fatal.
   assert.ok(access.broker().isNotServing);
   await assert.rejects(access.logIn("alice", bytes("sesame")), UnavailableError);
-  assert.equal(world.wrong.count, 0);
+  assert.equal(world.loginThrottle.count, 0);
   await access.logInWith(bytes("token"));
   await fetchLogs(access.broker());
 });
 
-Deno.test("A node that may have missed the first user serves only its owner, and says that this passes", async () => {
+Deno.test("A node that may have missed the first user serves only its owner, and returns a retriable error", async () => {
   const world = new World();
   Object.assign(world, { areUsersKnown: false, mayHaveUsers: null });
   const access = world.open();

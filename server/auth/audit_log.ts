@@ -35,11 +35,11 @@ import {
   USER_RULES,
 } from "./call_rules.ts";
 
-/** Maximum number of failed actions that are recorded per user in {@link REFUSED_MS}. */
-export const REFUSED_MAX = 100;
-const REFUSED_MS = 60_000;
+/** Maximum number of failed actions that are recorded per user in {@link REJECTED_MS}. */
+export const REJECTED_MAX = 100;
+const REJECTED_MS = 60_000;
 /** Maximum length of each string in the record of a failed action, in characters. Longer strings are truncated. */
-export const REFUSED_CHARS_MAX = 1000;
+export const REJECTED_CHARS_MAX = 1000;
 
 /** Minimum interval between two recorded logins of the same user from the same host, in milliseconds. */
 const SAME_LOGIN_MS = 3_600_000;
@@ -51,8 +51,8 @@ export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
   /** Number of failed actions in the current window, by user. */
-  readonly #refused: Map<string, number> = new Map();
-  #forgetMs = 0;
+  readonly #rejected: Map<string, number> = new Map();
+  #resetMs = 0;
   /** Time of the last recorded login, by user and host. */
   readonly #logins = new BoundedMap<string, number>(LOGINS_MAX);
 
@@ -89,14 +89,14 @@ export class AuditLog {
   /** Records a failed action. ⛔ Rate-limit and truncate it. Otherwise an unauthenticated client could fill the disk. */
   recordDenied(action: string, { user, ...fields }: LogFields & { user: string }): void {
     const nowMs = this.#clock.nowMs();
-    if (nowMs >= this.#forgetMs) {
-      this.#refused.clear();
-      this.#forgetMs = nowMs + REFUSED_MS;
+    if (nowMs >= this.#resetMs) {
+      this.#rejected.clear();
+      this.#resetMs = nowMs + REJECTED_MS;
     }
-    const count = (this.#refused.get(user) ?? 0) + 1;
-    this.#refused.set(user, count);
-    if (count <= REFUSED_MAX) this.record(action, { user, ...cut(fields) });
-    if (count !== REFUSED_MAX) return;
+    const count = (this.#rejected.get(user) ?? 0) + 1;
+    this.#rejected.set(user, count);
+    if (count <= REJECTED_MAX) this.record(action, { user, ...cut(fields) });
+    if (count !== REJECTED_MAX) return;
     this.record("too many failed actions; suppressing the user's failures for a minute", { user });
   }
 }
@@ -104,8 +104,8 @@ export class AuditLog {
 function cut(fields: LogFields): LogFields {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => {
-      const isLong = typeof value === "string" && value.length > REFUSED_CHARS_MAX;
-      return [name, isLong ? `${value.slice(0, REFUSED_CHARS_MAX)}…` : value];
+      const isLarge = typeof value === "string" && value.length > REJECTED_CHARS_MAX;
+      return [name, isLarge ? `${value.slice(0, REJECTED_CHARS_MAX)}…` : value];
     }),
   );
 }

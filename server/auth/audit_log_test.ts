@@ -4,11 +4,11 @@ import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { Broker, TopicDescription } from "../broker/mod.ts";
 import { ForbiddenError, OutcomeUnknownError } from "../common/mod.ts";
-import { auditedBroker, AuditLog, REFUSED_CHARS_MAX, REFUSED_MAX } from "./audit_log.ts";
+import { auditedBroker, AuditLog, REJECTED_CHARS_MAX, REJECTED_MAX } from "./audit_log.ts";
 
 const DONE = () => Promise.resolve();
 
-/** A broker where only the topic `logs` exists, and the lines about what a test does with it. */
+/** Returns an audited broker with the single topic `logs`, and the audit lines that it writes. */
 function audited(broker: Partial<Broker>) {
   const lines: unknown[] = [];
   const logger: Logger = {
@@ -43,7 +43,7 @@ Deno.test("auditedBroker() records a REGISTER only if it changes something", asy
   ]);
 });
 
-Deno.test("auditedBroker() records topics that clients create by asking for them", async () => {
+Deno.test("auditedBroker() records auto-created topics", async () => {
   const { broker, lines } = audited({});
   await broker.describeTopic("logs", { create: true });
   await broker.describeTopic("other");
@@ -51,7 +51,7 @@ Deno.test("auditedBroker() records topics that clients create by asking for them
   assert.deepEqual(lines, [["create topic", "other", undefined, "done"]]);
 });
 
-Deno.test("auditedBroker() records refused and doubtful changes, and no passwords", async () => {
+Deno.test("auditedBroker() records rejected changes and unknown outcomes, but no passwords", async () => {
   const users = {
     put: () => Promise.resolve({}),
     alterAcls: () => Promise.reject(new ForbiddenError("cluster", "alice may not")),
@@ -71,7 +71,7 @@ Deno.test("auditedBroker() records refused and doubtful changes, and no password
   ]);
 });
 
-Deno.test("auditedBroker() tells granted from revoked rights, also in one request", async () => {
+Deno.test("auditedBroker() distinguishes granted from revoked ACLs within one request", async () => {
   const { broker, lines } = audited({
     users: fake<Broker["users"]>({ alterAcls: () => Promise.resolve({}) }),
   });
@@ -86,27 +86,27 @@ Deno.test("auditedBroker() tells granted from revoked rights, also in one reques
   ]);
 });
 
-Deno.test("auditedBroker() records a limited number of refused changes", async () => {
+Deno.test("auditedBroker() rate-limits the records of rejected changes", async () => {
   const { broker, lines } = audited({
     deleteTopic: (name) =>
       name === "own" ? DONE() : Promise.reject(new ForbiddenError("topic", "alice may not")),
   });
-  for (let i = 0; i < 3 * REFUSED_MAX; i++) await assert.rejects(broker.deleteTopic("logs"));
+  for (let i = 0; i < 3 * REJECTED_MAX; i++) await assert.rejects(broker.deleteTopic("logs"));
   await broker.deleteTopic("own");
-  assert.equal(lines.length, REFUSED_MAX + 2);
+  assert.equal(lines.length, REJECTED_MAX + 2);
   assert.match(JSON.stringify(lines.slice(-2)), /are left out for a minute.*"own",null,"done"/);
 });
 
-Deno.test("auditedBroker() records only the beginning of a long text that was refused", async () => {
+Deno.test("auditedBroker() truncates long strings in rejected requests", async () => {
   const { broker, lines } = audited({
     deleteTopic: (name) =>
       Promise.reject(new ForbiddenError("topic", `alice may not delete ${name}`)),
   });
   await assert.rejects(broker.deleteTopic("x".repeat(1_000_000)));
-  assert.equal((lines[0] as string[])[1], `${"x".repeat(REFUSED_CHARS_MAX)}…`);
+  assert.equal((lines[0] as string[])[1], `${"x".repeat(REJECTED_CHARS_MAX)}…`);
 });
 
-Deno.test("auditedBroker() records who moves and deletes groups, and no dry run", async () => {
+Deno.test("auditedBroker() records offset resets and group deletions, but no dry runs", async () => {
   const { broker, lines } = audited({ deleteGroup: DONE, resetGroup: () => Promise.resolve([]) });
   const target = { topic: "logs", partition: null, to: { offset: 5 } };
   await broker.resetGroup("billing", { ...target, isDryRun: true });
@@ -118,7 +118,7 @@ Deno.test("auditedBroker() records who moves and deletes groups, and no dry run"
   ]);
 });
 
-Deno.test("AuditLog records a login once an hour for each host, and a limited number of wrong ones", async () => {
+Deno.test("AuditLog records one login per host and hour, and rate-limits failed logins", async () => {
   const lines: string[] = [];
   const clock = new SimClock();
   const log = new AuditLog({
@@ -132,8 +132,8 @@ Deno.test("AuditLog records a login once an hour for each host, and a limited nu
   await clock.runFor(3_600_000);
   log.recordLogin("bob", { remote: "10.0.0.7:3" });
   assert.equal(lines.length, 3);
-  for (let i = 0; i < 3 * REFUSED_MAX; i++) {
+  for (let i = 0; i < 3 * REJECTED_MAX; i++) {
     log.recordFailedLogin(`guess${i}`, { remote: "10.0.0.9:1" });
   }
-  assert.equal(lines.length, 3 + REFUSED_MAX + 1);
+  assert.equal(lines.length, 3 + REJECTED_MAX + 1);
 });

@@ -124,8 +124,8 @@ function checked<Calls extends object>(
     };
     return [name, (...args: unknown[]) => {
       try {
-        const asked = needs(check, args);
-        return asked instanceof Promise ? asked.then(() => call(args)) : call(args);
+        const pending = needs(check, args);
+        return pending instanceof Promise ? pending.then(() => call(args)) : call(args);
       } catch (error) {
         return Promise.reject(error);
       }

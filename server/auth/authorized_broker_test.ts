@@ -18,7 +18,7 @@ import { COMMAND } from "./call_costs.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
 
-/** What reaches the broker for a client that has no rights at all, or isn't even logged in. */
+/** The calls that reach the broker even if the client has no ACLs or is unauthenticated. */
 const FOR_EVERYBODY: readonly string[] = [
   "queues.configured",
   "queues.list",
@@ -45,7 +45,7 @@ const FOR_EVERYBODY: readonly string[] = [
   "transactions.list",
   "zoneFetch",
 ];
-/** Some of these only show the cluster to clients that are logged in. */
+/** Some of these calls only describe the cluster to authenticated clients. */
 const BEFORE_LOGIN: readonly string[] = [
   "confirmLeadership",
   "describeTopics",
@@ -79,8 +79,8 @@ const TRANSACTIONS = [
   { transactionalId: "secret", partitions: [], groups: [] },
 ];
 
-/** What the broker answers, and whether the caller may see it by its rights. */
-const ANSWERS: Readonly<Record<string, unknown>> = {
+/** The broker's results, and whether the caller's ACLs allow it to see them. */
+const RESULTS: Readonly<Record<string, unknown>> = {
   describeTopics: [{ name: "logs" }, { name: "secret" }],
   storedBytes: new Map([["logs/1", 1], ["secret", 1]]),
   topics: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
@@ -121,7 +121,7 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
 
 const QUEUE = { queue: "billing", topic: "logs" };
 
-/** The arguments of calls where two names don't fit. */
+/** Arguments for the calls that don't accept the two default names. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
   showsCursor: [{ groupId: "billing", partition: { name: "logs" } }],
@@ -172,7 +172,7 @@ const PARTS = [
 
 type Call = (...args: unknown[]) => unknown;
 
-/** A broker that has every call, and remembers which were made. */
+/** A fake broker that implements every call and records the calls that it receives. */
 function recording(reached: string[], path = ""): Broker {
   return new Proxy({}, {
     get: (_, name: string) => {
@@ -180,14 +180,14 @@ function recording(reached: string[], path = ""): Broker {
       if (PARTS.some((part) => part === name)) return recording(reached, `${name}.`);
       return () => {
         reached.push(path + name);
-        return ANSWERS[path + name] ?? Promise.resolve(null);
+        return RESULTS[path + name] ?? Promise.resolve(null);
       };
     },
   }) as Broker;
 }
 
-function callerWith(rights: readonly AclBinding[], fields: Partial<Caller> = {}): Caller {
-  const compiled = new UserAcls(rights);
+function callerWith(acls: readonly AclBinding[], fields: Partial<Caller> = {}): Caller {
+  const compiled = new UserAcls(acls);
   const may = (operation: Operation, resource: Resource, name: string) =>
     compiled.may(operation, resource, name);
   const canDescribeTopic = (topic: string) => may("describe", "topic", topic);
@@ -202,11 +202,11 @@ function callerWith(rights: readonly AclBinding[], fields: Partial<Caller> = {})
   };
 }
 
-function rightTo(operation: Operation, name: string, resource: Resource = "topic"): AclBinding {
+function aclFor(operation: Operation, name: string, resource: Resource = "topic"): AclBinding {
   return { operation, resource, name, isPrefix: false };
 }
 
-/** All calls of a broker, with those of its parts. */
+/** Lists all calls of a broker, including those of its components. */
 function callsOf(broker: Broker): Map<string, Call> {
   const parts = PARTS.map((name) => [`${name}.`, broker[name]] as const);
   const all = [["", broker] as const, ...parts].flatMap(([path, part]) =>
@@ -216,7 +216,7 @@ function callsOf(broker: Broker): Map<string, Call> {
   return new Map(all);
 }
 
-Deno.test("authorizedBroker() lets a client without rights, or without a login, do nothing that matters", async () => {
+Deno.test("authorizedBroker() denies all protected calls to a client without ACLs or authentication", async () => {
   for (const mustLogIn of [false, true]) {
     const reached: string[] = [];
     const calls = callsOf(authorizedBroker(recording(reached), callerWith([], { mustLogIn })));
@@ -247,14 +247,14 @@ Deno.test("authorizedBroker() lets a client without rights, or without a login, 
   }
 });
 
-Deno.test("authorizedBroker() leaves out of lists what the caller may not describe", async () => {
-  const rights = [
-    rightTo("read", "logs"),
-    rightTo("read", "billing", "group"),
-    rightTo("describe", "", "cluster"),
-    rightTo("write", "app", "transaction"),
+Deno.test("authorizedBroker() filters lists to the resources that the caller may describe", async () => {
+  const acls = [
+    aclFor("read", "logs"),
+    aclFor("read", "billing", "group"),
+    aclFor("describe", "", "cluster"),
+    aclFor("write", "app", "transaction"),
   ];
-  const broker = authorizedBroker(recording([]), callerWith(rights));
+  const broker = authorizedBroker(recording([]), callerWith(acls));
   const all = [
     broker.describeTopics(),
     [...broker.storedBytes()],
@@ -277,13 +277,13 @@ Deno.test("authorizedBroker() leaves out of lists what the caller may not descri
   }
 });
 
-Deno.test("authorizedBroker() shows in __consumer_offsets only groups and topics that the caller may describe", async () => {
-  const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
+Deno.test("authorizedBroker() filters __consumer_offsets to the groups and topics that the caller may describe", async () => {
+  const acls = [aclFor("read", "logs"), aclFor("read", "billing", "group")];
   const brokerWith = (...more: AclBinding[]) =>
-    authorizedBroker(recording([]), callerWith([...rights, ...more]));
+    authorizedBroker(recording([]), callerWith([...acls, ...more]));
   const spec = { offset: 0, count: 1, maxBytes: 1 };
   await assert.rejects(brokerWith().fetch("$offsets", spec), /read topic __consumer_offsets/);
-  const broker = brokerWith(rightTo("read", "__consumer_offsets"));
+  const broker = brokerWith(aclFor("read", "__consumer_offsets"));
   await broker.fetch("$offsets", spec);
   const shown = ["billing logs", "billing ", "billing secret", "secret logs", "secret "].filter(
     (names) => {
@@ -294,18 +294,18 @@ Deno.test("authorizedBroker() shows in __consumer_offsets only groups and topics
   assert.deepEqual(shown, ["billing logs", "billing "]);
 });
 
-Deno.test("authorizedBroker() lets a producer use only its transactional ids, and only for its topics", async () => {
-  const ids = ["app", "$http"].map((id) => rightTo("write", id, "transaction"));
+Deno.test("authorizedBroker() restricts a producer to its authorized transactional ids and topics", async () => {
+  const ids = ["app", "$http"].map((id) => aclFor("write", id, "transaction"));
   const reached: string[] = [];
   const broker = authorizedBroker(
     recording(reached),
-    callerWith([rightTo("write", "logs"), ...ids]),
+    callerWith([aclFor("write", "logs"), ...ids]),
   );
   for (const transactionalId of ["other", "$http"]) {
-    const refused = { resource: "transaction" };
-    await assert.rejects(broker.transactions.init(transactionalId, { timeoutMs: 1 }), refused);
+    const rejected = { resource: "transaction" };
+    await assert.rejects(broker.transactions.init(transactionalId, { timeoutMs: 1 }), rejected);
     const write = { transactionalId, mayAdd: true };
-    await assert.rejects(broker.openAppends().append("logs", new Uint8Array(0), write), refused);
+    await assert.rejects(broker.openAppends().append("logs", new Uint8Array(0), write), rejected);
   }
   const offsets = { groupId: "billing", member: null, offsets: [] };
   await assert.rejects(broker.transactions.addOffsets(PRODUCER, offsets), { resource: "group" });
@@ -315,7 +315,7 @@ Deno.test("authorizedBroker() lets a producer use only its transactional ids, an
   assert.deepEqual(await broker.transactions.addPartitions(PRODUCER, ["logs"]), [null]);
 });
 
-Deno.test("authorizedBroker() lets nobody send a queue's dead letters where it has no rights", async () => {
+Deno.test("authorizedBroker() requires ACLs on the destination of a queue's dead letters", async () => {
   const queues = {
     list: () => Promise.resolve([{ topic: "logs" }]),
     configure: () => Promise.resolve(),
@@ -324,24 +324,24 @@ Deno.test("authorizedBroker() lets nobody send a queue's dead letters where it h
     get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
   });
   const all = [
-    rightTo("alter", "billing", "group"),
-    rightTo("read", "logs"),
-    rightTo("write", "dlq.a"),
+    aclFor("alter", "billing", "group"),
+    aclFor("read", "logs"),
+    aclFor("write", "dlq.a"),
   ];
-  const configure = (rights: AclBinding[]) =>
-    authorizedBroker(inner, callerWith(rights)).queues
+  const configure = (acls: AclBinding[]) =>
+    authorizedBroker(inner, callerWith(acls)).queues
       .configure("billing", { "errors.deadletterqueue.topic.name": "dlq.a" });
   for (const missing of all) {
-    await assert.rejects(configure(all.filter((right) => right !== missing)), ForbiddenError);
+    await assert.rejects(configure(all.filter((acl) => acl !== missing)), ForbiddenError);
   }
   await configure(all);
-  const watcher = authorizedBroker(inner, callerWith([rightTo("describe", "billing", "group")]));
+  const watcher = authorizedBroker(inner, callerWith([aclFor("describe", "billing", "group")]));
   assert.throws(() => watcher.queues.workerOf("billing"), ForbiddenError);
 });
 
-Deno.test("authorizedBroker() commits offsets of those topics only that the caller may read", async () => {
-  const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
-  const broker = authorizedBroker(recording([]), callerWith(rights));
+Deno.test("authorizedBroker() commits offsets only for topics that the caller may read", async () => {
+  const acls = [aclFor("read", "logs"), aclFor("read", "billing", "group")];
+  const broker = authorizedBroker(recording([]), callerWith(acls));
   const offsets = ["secret", "logs"].map((partition) => (
     { partition, offset: 1, leaderEpoch: 0, metadata: "" }
   ));
@@ -352,30 +352,30 @@ Deno.test("authorizedBroker() commits offsets of those topics only that the call
   assert.equal(logs, null);
 });
 
-Deno.test("authorizedBroker() doesn't let a writer create topics by using them", async () => {
+Deno.test("authorizedBroker() doesn't auto-create topics for a producer that may only write", async () => {
   const reached: string[] = [];
   const inner = recording(reached);
-  const broker = (...rights: AclBinding[]) => authorizedBroker(inner, callerWith(rights));
+  const broker = (...acls: AclBinding[]) => authorizedBroker(inner, callerWith(acls));
   const values = [new Uint8Array(0)];
-  const write = rightTo("write", "logs");
+  const write = aclFor("write", "logs");
   await assert.rejects(broker(write).put("logs", values), UnknownTopicError);
   const message = { key: null, connection: 1 };
   await assert.rejects(broker(write).partitions.forKey("logs", message), UnknownTopicError);
   await assert.rejects(broker(write).register("logs"), ForbiddenError);
   assert.ok(!["put", "partitions.forKey", "register"].some((call) => reached.includes(call)));
-  const create = rightTo("create", "", "cluster");
+  const create = aclFor("create", "", "cluster");
   await broker(write, create).put("logs", values);
   await broker(write, create).register("logs");
   assert.ok(reached.includes("put") && reached.includes("register"));
 });
 
-Deno.test("authorizedBroker().register() needs the right to alter only for a change", async () => {
+Deno.test("authorizedBroker().register() requires the alter ACL only if it changes the topic", async () => {
   const known = { partitions: [1, 2], settings: { "retention.ms": "5" } };
   const inner: Broker = new Proxy(recording([]), {
     get: (target, name: keyof Broker) =>
       name === "describeTopic" ? () => Promise.resolve(known) : target[name],
   });
-  const broker = authorizedBroker(inner, callerWith([rightTo("write", "logs")]));
+  const broker = authorizedBroker(inner, callerWith([aclFor("write", "logs")]));
   await broker.register("logs");
   await broker.register("logs", {
     partitions: 2,
@@ -391,7 +391,7 @@ Deno.test("authorizedBroker().register() needs the right to alter only for a cha
   }
 });
 
-Deno.test("authorizedBroker() refuses positions of single topics, and finds the others", async () => {
+Deno.test("authorizedBroker() denies the committed offsets of unauthorized topics and returns the others", async () => {
   const position = { offset: 7, commitMetadata: null };
   const asked: unknown[] = [];
   const groups = {
@@ -403,15 +403,15 @@ Deno.test("authorizedBroker() refuses positions of single topics, and finds the 
   const inner = new Proxy(recording([]), {
     get: (target, name: keyof Broker) => name === "groups" ? groups : target[name],
   });
-  const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
-  const broker = authorizedBroker(inner, callerWith(rights));
+  const acls = [aclFor("read", "logs"), aclFor("read", "billing", "group")];
+  const broker = authorizedBroker(inner, callerWith(acls));
   const found = await broker.groups.fetchOffsets("billing", ["secret", "logs/1", "secret/1"]);
   assert.deepEqual(asked, [["logs/1"]]);
   assert.equal(found.get("logs/1"), position);
   for (const name of ["secret", "secret/1"]) assert.ok(found.get(name) instanceof ForbiddenError);
 });
 
-Deno.test("authorizedBroker() has a pattern find only what the caller may see", async () => {
+Deno.test("authorizedBroker() matches a pattern only against topics that the caller may describe", async () => {
   const beats: ConsumerHeartbeat[] = [];
   const groups = {
     consumerHeartbeat: (_: string, beat: ConsumerHeartbeat) => Promise.resolve(beats.push(beat)),
@@ -419,8 +419,8 @@ Deno.test("authorizedBroker() has a pattern find only what the caller may see", 
   const inner = new Proxy(recording([]), {
     get: (target, name: keyof Broker) => name === "groups" ? groups : target[name],
   });
-  const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
-  const broker = authorizedBroker(inner, callerWith(rights));
+  const acls = [aclFor("read", "logs"), aclFor("read", "billing", "group")];
+  const broker = authorizedBroker(inner, callerWith(acls));
   const beat = fake<ConsumerHeartbeat>({ pattern: ".*", topics: ["logs"] });
   await broker.groups.consumerHeartbeat("billing", beat);
   assert.deepEqual(["logs", "secret"].filter(beats[0]!.isVisible!), ["logs"]);
@@ -428,28 +428,28 @@ Deno.test("authorizedBroker() has a pattern find only what the caller may see", 
   await assert.rejects(broker.groups.consumerHeartbeat("billing", byName), ForbiddenError);
 });
 
-Deno.test("authorizedBroker() names the right that a reader needs next, too", async () => {
+Deno.test("authorizedBroker() also names the next ACL that a denied consumer will need", async () => {
   const broker = authorizedBroker(recording([]), callerWith([]));
   const grant = /grant alice describe topic logs \(read includes it\)$/;
   await assert.rejects(broker.describeTopic("logs"), grant);
 });
 
-Deno.test("authorizedBroker().register() doesn't let a creator change topics that it can't see", async () => {
+Deno.test("authorizedBroker().register() doesn't let the create ACL alter an existing topic", async () => {
   const reached: string[] = [];
   const known = { partitions: [1], settings: {} };
   const inner: Broker = new Proxy(recording(reached), {
     get: (target, name: keyof Broker) =>
       name === "describeTopic" ? () => Promise.resolve(known) : target[name],
   });
-  const broker = authorizedBroker(inner, callerWith([rightTo("create", "", "cluster")]));
+  const broker = authorizedBroker(inner, callerWith([aclFor("create", "", "cluster")]));
   const settings = { "retention.entries": "1" };
   await assert.rejects(broker.register("secret", { partitions: null, settings }), ForbiddenError);
   assert.deepEqual(reached, []);
   await broker.register("secret");
 });
 
-Deno.test("authorizedBroker() commits a whole transaction only with the right for each part", async () => {
-  const rights = [rightTo("write", "out"), rightTo("read", "in"), rightTo("read", "g", "group")];
+Deno.test("authorizedBroker() commits a one-shot transaction only if every operation is authorized", async () => {
+  const acls = [aclFor("write", "out"), aclFor("read", "in"), aclFor("read", "g", "group")];
   const commit = (some: readonly AclBinding[]) =>
     authorizedBroker(recording([]), callerWith(some)).commitTransaction({
       key: null,
@@ -457,13 +457,13 @@ Deno.test("authorizedBroker() commits a whole transaction only with the right fo
       batches: [{ partition: "out/1", pack: () => new Uint8Array(0) }],
       group: { name: "g", positions: [{ partition: "in/2", topicId: null, from: null, to: 1 }] },
     });
-  await commit(rights);
-  for (const i of rights.keys()) {
-    await assert.rejects(commit(rights.toSpliced(i, 1)), ForbiddenError);
+  await commit(acls);
+  for (const i of acls.keys()) {
+    await assert.rejects(commit(acls.toSpliced(i, 1)), ForbiddenError);
   }
 });
 
-Deno.test("authorizedBroker() lets a dead letter's message be appended again only with the right to write", async () => {
+Deno.test("authorizedBroker() requires the write ACL to append a dead letter's message again", async () => {
   const asked: unknown[] = [];
   const queues = {
     redriveMessages: (_: unknown, options: unknown) => Promise.resolve(asked.push(options)),
@@ -471,46 +471,46 @@ Deno.test("authorizedBroker() lets a dead letter's message be appended again onl
   const inner = new Proxy(recording([]), {
     get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
   });
-  const worker = [rightTo("read", "billing", "group"), rightTo("read", "logs")];
-  for (const rights of [worker, [...worker, rightTo("write", "logs")]]) {
-    await authorizedBroker(inner, callerWith(rights)).queues.redriveMessages(QUEUE, {
+  const worker = [aclFor("read", "billing", "group"), aclFor("read", "logs")];
+  for (const acls of [worker, [...worker, aclFor("write", "logs")]]) {
+    await authorizedBroker(inner, callerWith(acls)).queues.redriveMessages(QUEUE, {
       mayAppend: true,
     });
   }
   assert.deepEqual(asked, [{ mayAppend: false }, { mayAppend: true }]);
 });
 
-Deno.test("authorizedBroker() shows a dead letter's value only to a reader of its topic", async () => {
-  const page = { topic: "dlq.a", letters: [{ preview: "secret" }], next: null };
+Deno.test("authorizedBroker() requires the read ACL on the topic to show a dead letter's value", async () => {
+  const page = { topic: "dlq.a", deadLetters: [{ preview: "secret" }], next: null };
   const queues = { deadLetters: () => Promise.resolve(page) };
   const inner = new Proxy(recording([]), {
     get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
   });
   const previewFor = async (...more: AclBinding[]) => {
-    const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group"), ...more];
-    const broker = authorizedBroker(inner, callerWith(rights));
-    return (await broker.queues.deadLetters(QUEUE, { from: 0 })).letters[0]!.preview;
+    const acls = [aclFor("read", "logs"), aclFor("read", "billing", "group"), ...more];
+    const broker = authorizedBroker(inner, callerWith(acls));
+    return (await broker.queues.deadLetters(QUEUE, { from: 0 })).deadLetters[0]!.preview;
   };
-  assert.deepEqual([await previewFor(), await previewFor(rightTo("read", "dlq.a"))], [
+  assert.deepEqual([await previewFor(), await previewFor(aclFor("read", "dlq.a"))], [
     null,
     "secret",
   ]);
 });
 
-Deno.test("authorizedBroker() throttles and charges a call that has no line in the tables of costs", async () => {
+Deno.test("authorizedBroker() throttles and charges a call that has no entry in the cost tables", async () => {
   const admitted: CallCost[] = [];
   const run = <T>(_user: string, admission: CallCost, call: () => Promise<T>) => {
     admitted.push(admission);
     return call();
   };
-  const caller = { ...callerWith([rightTo("delete", "logs")]), storageQuotas: { run } };
+  const caller = { ...callerWith([aclFor("delete", "logs")]), storageQuotas: { run } };
   const broker = authorizedBroker(recording([]), caller);
   await broker.offsets("logs");
   await broker.deleteRecords("logs", 1);
   assert.deepEqual(admitted, [COMMAND]);
 });
 
-Deno.test("authorizedBroker() tags each batch with its user, whatever the client has put there", () => {
+Deno.test("authorizedBroker() tags each batch with its user, overwriting the client's value", () => {
   const tagOf = (name: string) => {
     const batch = producedBatch();
     const appends = authorizedBroker(recording([]), { ...callerWith([]), name }).openAppends();

@@ -91,7 +91,7 @@ const cluster = (operation: Operation) => (check: Authorizer) =>
   check.must(operation, "cluster", "");
 /** Requires authentication, if it is enabled, but no ACL. */
 const served = (check: Authorizer) => check.mustBeServed();
-const administrator = (check: Authorizer) => check.mustChangeUsers();
+const superuser = (check: Authorizer) => check.mustChangeUsers();
 
 /** Sets the caller as `owner` in argument `index`, so that created resources count toward the caller's fair share. */
 function owned(index: number) {
@@ -138,9 +138,9 @@ export const BROKER_RULES: Rules<Broker> = {
   fetch: { needs: topic("read") },
   confirmLeadership: { by: (check) => () => check.broker.confirmLeadership() },
   emptyFetchFrom: {
-    by: (check) => (partition, ...place) =>
+    by: (check) => (partition, ...target) =>
       check.may("read", "topic", partition)
-        ? check.broker.emptyFetchFrom(partition, ...place)
+        ? check.broker.emptyFetchFrom(partition, ...target)
         : null,
   },
   zoneFetch: {
@@ -243,8 +243,8 @@ export const BROKER_RULES: Rules<Broker> = {
   selectTopics: {
     needs: served,
     passes: ({ canDescribeTopic }, [selection]) => {
-      const { isVisible: isWanted = () => true } = selection;
-      return [{ ...selection, isVisible: (topic) => isWanted(topic) && canDescribeTopic(topic) }];
+      const { isVisible: matches = () => true } = selection;
+      return [{ ...selection, isVisible: (topic) => matches(topic) && canDescribeTopic(topic) }];
     },
   },
   topicName: {
@@ -315,8 +315,9 @@ export const BROKER_RULES: Rules<Broker> = {
     by: (check) => async (group, partitions) => {
       check.must("delete", "group", group);
       const rejectionOf = (partition: string) => check.rejectionOf("read", "topic", partition);
-      const use = (some: readonly string[]) => check.broker.deleteGroupOffsets(group, some);
-      return await someOf(partitions, rejectionOf, use);
+      const use = (allowedItems: readonly string[]) =>
+        check.broker.deleteGroupOffsets(group, allowedItems);
+      return await forAuthorized(partitions, rejectionOf, use);
     },
     audit: ([group, partitions]) => audited("delete offsets", group, partitions.join(" ")),
   },
@@ -398,10 +399,11 @@ export const GROUP_RULES: Rules<Groups> = {
   commit: {
     by: (check) => async (groupId, member, offsets) => {
       check.must("read", "group", groupId);
-      return await someOf(
+      return await forAuthorized(
         offsets,
         ({ partition }) => check.rejectionOf("read", "topic", partition),
-        (some) => check.broker.groups.commit(groupId, member, some, check.caller.name),
+        (allowedItems) =>
+          check.broker.groups.commit(groupId, member, allowedItems, check.caller.name),
       );
     },
   },
@@ -414,10 +416,10 @@ export const GROUP_RULES: Rules<Groups> = {
         partitions?.filter(canDescribeTopic) ?? null,
       );
       const found = new Map([...positions].filter(([name]) => canDescribeTopic(name)));
-      const refused = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
+      const denial = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
       // Share one error, because a request can list 100,000 partitions.
-      const refusal = refused.length > 0 && check.rejectionOf("describe", "topic", refused[0]!);
-      if (refusal) { for (const name of refused) found.set(name, refusal); }
+      const rejection = denial.length > 0 && check.rejectionOf("describe", "topic", denial[0]!);
+      if (rejection) { for (const name of denial) found.set(name, rejection); }
       return found;
     },
   },
@@ -429,20 +431,20 @@ export const TRANSACTION_RULES: Rules<Transactions> = {
   addPartitions: {
     by: (check) => async (producer, partitions) => {
       mustProduceAs(check, producer.transactionalId);
-      const refusals = partitions.map((name) => check.rejectionOf("write", "topic", name));
-      if (refusals.some((refusal) => refusal !== null)) return refusals;
+      const rejections = partitions.map((name) => check.rejectionOf("write", "topic", name));
+      if (rejections.some((rejection) => rejection !== null)) return rejections;
       return await check.broker.transactions.addPartitions(producer, partitions);
     },
   },
   addOffsets: {
-    by: (check) => async (producer, asked) => {
+    by: (check) => async (producer, request) => {
       mustProduceAs(check, producer.transactionalId);
-      check.must("read", "group", asked.groupId);
+      check.must("read", "group", request.groupId);
       const { broker: { transactions }, caller: { name: owner } } = check;
-      return await someOf(
-        asked.offsets,
+      return await forAuthorized(
+        request.offsets,
         ({ partition }) => check.rejectionOf("read", "topic", partition),
-        (offsets) => transactions.addOffsets(producer, { ...asked, offsets, owner }),
+        (offsets) => transactions.addOffsets(producer, { ...request, offsets, owner }),
       );
     },
   },
@@ -497,19 +499,20 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
         mustRead(check, request.queue, request.topics.map(({ topic }) => topic));
       mustBeAllowed();
       const { queues } = check.broker, owned = { ...request, owner: check.caller.name };
-      const taken = await queues.take(owned);
+      const acquired = await queues.take(owned);
       try {
         mustBeAllowed(); // ACLs may have changed during the long poll
       } catch (error) {
-        await queues.giveBack(owned, taken);
+        await queues.giveBack(owned, acquired);
         throw error;
       }
-      return taken;
+      return acquired;
     },
   },
   giveBack: {
-    needs: (check, [{ queue }, taken]) => mustRead(check, queue, taken.map(({ topic }) => topic)),
-    passes: (check, [taker, taken]) => [{ ...taker, owner: check.caller.name }, taken],
+    needs: (check, [{ queue }, acquired]) =>
+      mustRead(check, queue, acquired.map(({ topic }) => topic)),
+    passes: (check, [taker, acquired]) => [{ ...taker, owner: check.caller.name }, acquired],
   },
   newLeaseHolder: { by: (check) => () => check.mustBeServed().queues.newLeaseHolder() },
   workerOf: {
@@ -523,8 +526,8 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   create: { needs: worker, passes: owned(1) },
   reset: {
     needs: worker,
-    audit: ([place, offset]) =>
-      auditedQueue("reset queue", place, `partition=${place.partition} offset=${offset}`),
+    audit: ([target, offset]) =>
+      auditedQueue("reset queue", target, `partition=${target.partition} offset=${offset}`),
   },
   redriveMessages: {
     needs: worker,
@@ -545,9 +548,10 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
     needs: worker,
     // ⛔ A dead letter outlives the original message, so `read` on the source topic doesn't authorize the preview.
     shows: (check, page) =>
-      check.may("read", "topic", page.topic)
-        ? page
-        : { ...page, letters: page.letters.map((letter) => ({ ...letter, preview: null })) },
+      check.may("read", "topic", page.topic) ? page : {
+        ...page,
+        deadLetters: page.deadLetters.map((deadLetter) => ({ ...deadLetter, preview: null })),
+      },
   },
   purge: { needs: worker, audit: ([name]) => auditedQueue("purge queue", name) },
   seek: {
@@ -562,8 +566,8 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   unfinished: { needs: worker },
   decide: {
     needs: worker,
-    audit: ([place, offset, action]) =>
-      auditedQueue(`${action} message`, place, `partition=${place.partition} offset=${offset}`),
+    audit: ([target, offset, action]) =>
+      auditedQueue(`${action} message`, target, `partition=${target.partition} offset=${offset}`),
   },
   settings: {
     by: (check) => (name, options) => {
@@ -588,8 +592,8 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
     // ⛔ These settings control where the topics' messages are copied and when they are dropped.
     async needs(check, [name, changes]) {
       check.must("alter", "group", name);
-      const letters = changes[GROUP_SETTINGS.deadLetterTopic.name];
-      if (letters) check.must("write", "topic", letters);
+      const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
+      if (deadLetters) check.must("write", "topic", deadLetters);
       const queues = await check.broker.queues.list({ queue: name });
       for (const { topic } of queues) check.must("read", "topic", topic);
     },
@@ -627,17 +631,17 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
 export const USER_RULES: Rules<Users> = {
   list: { needs: cluster("alter") },
   put: {
-    needs: administrator,
+    needs: superuser,
     audit: ([name, change, options]) =>
       audited(options?.mustBeNew ? "add user" : "alter user", name, userText(change)),
   },
   removeCredential: {
-    needs: administrator,
+    needs: superuser,
     audit: ([name, mechanism]) => audited("alter user", name, `removed ${mechanism}`),
   },
-  remove: { needs: administrator, audit: ([name]) => audited("remove user", name) },
+  remove: { needs: superuser, audit: ([name]) => audited("remove user", name) },
   alterAcls: {
-    needs: administrator,
+    needs: superuser,
     // One request can both grant and revoke. Both are recorded with the same result.
     audit: ([name, { add = [], remove = [] }]) => [
       ...changedAcls("grant", name, add),
@@ -667,17 +671,17 @@ function openAppends(check: Authorizer): Broker["openAppends"] {
         (write === undefined ? null : errorOf(() => mustProduceAs(check, write.transactionalId)));
     return {
       append(partition, batch, write) {
-        const refused = rejectionOf(partition, write);
+        const denial = rejectionOf(partition, write);
         setWriterTag(batch, tag);
-        return refused === null ? appends.append(partition, batch, write) : Promise.reject(refused);
+        return denial === null ? appends.append(partition, batch, write) : Promise.reject(denial);
       },
       postpone: (partition) => appends.postpone(partition),
       startOffset: (partition) => appends.startOffset(partition),
       begin(partition, batch, waiter, write) {
-        const refused = rejectionOf(partition, write);
+        const denial = rejectionOf(partition, write);
         setWriterTag(batch, tag);
-        if (refused === null) appends.begin(partition, batch, waiter, write);
-        else waiter.reject(refused);
+        if (denial === null) appends.begin(partition, batch, waiter, write);
+        else waiter.reject(denial);
       },
     };
   };
@@ -689,7 +693,7 @@ function mustRead(check: Authorizer, group: string, topics: readonly string[]): 
 }
 
 /** Calls `use` with the authorized items only. Returns an error or `null` for each item. */
-async function someOf<Item>(
+async function forAuthorized<Item>(
   items: readonly Item[],
   rejectionOf: (item: Item) => Error | null,
   use: (allowed: readonly Item[]) => Promise<readonly unknown[]>,
@@ -705,9 +709,9 @@ function isChange(known: TopicDescription, { partitions, settings }: NewTopic): 
   return (partitions ?? 0) > known.partitions.length || changesSettings(known.settings, settings);
 }
 
-function changedAcls(action: string, user: string, rights: readonly AclBinding[]): AuditedChange[] {
-  if (rights.length === 0) return [];
-  return audited(action, user, rights.map((right) => aclsText([right])).join(", "));
+function changedAcls(action: string, user: string, acls: readonly AclBinding[]): AuditedChange[] {
+  if (acls.length === 0) return [];
+  return audited(action, user, acls.map((acl) => aclsText([acl])).join(", "));
 }
 
 /** Describes a user change for the audit log, without secrets. */

@@ -41,7 +41,7 @@ export abstract class BrokerCaller implements Caller {
   }
 
   /** The effective ACLs, for display. */
-  get rights(): readonly AclBinding[] {
+  get acls(): readonly AclBinding[] {
     return this.grants();
   }
 
@@ -119,8 +119,8 @@ export class UserCaller extends BrokerCaller {
   }
 }
 
-function grantsOf({ rights }: UserTable, user: string): AclBinding[] {
-  return [user, ANONYMOUS].flatMap((name) => rights.get(name) ?? []);
+function grantsOf({ acls }: UserTable, user: string): AclBinding[] {
+  return [user, ANONYMOUS].flatMap((name) => acls.get(name) ?? []);
 }
 
 /** Returns the ACLs of a user or of `anonymous`, for background work that has no caller. Unknown names have none. */
@@ -177,7 +177,7 @@ export class AnonymousCaller extends BrokerCaller {
     return this.#parts.isOpen() ? null : this.name;
   }
 
-  override get rights(): readonly AclBinding[] {
+  override get acls(): readonly AclBinding[] {
     return this.#parts.isOpen() ? [ADMINISTRATION] : this.grants();
   }
 
@@ -186,6 +186,6 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   protected grants(): readonly AclBinding[] {
-    return this.#parts.users().rights.get(ANONYMOUS) ?? [];
+    return this.#parts.users().acls.get(ANONYMOUS) ?? [];
   }
 }

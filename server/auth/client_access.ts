@@ -28,7 +28,7 @@ const AUTHENTICATION_DISABLED =
 
 /** Dependencies of {@link ClientAccess}. */
 export interface ClientAccessParts
-  extends Pick<AccessControlParts, "auditLog" | "broker" | "random" | "wrong"> {
+  extends Pick<AccessControlParts, "auditLog" | "broker" | "loginThrottle" | "random"> {
   /** The caller before authentication. */
   readonly caller: BrokerCaller;
   readonly client: Pick<Connection, "remote">;
@@ -58,8 +58,8 @@ export class ClientAccess {
   }
 
   /** The client's effective ACLs. `alter` on the cluster implies all others. */
-  get rights(): readonly AclBinding[] {
-    return this.mustLogIn ? [] : this.#caller.rights;
+  get acls(): readonly AclBinding[] {
+    return this.mustLogIn ? [] : this.#caller.acls;
   }
 
   /** Whether the client is authorized for the operation. Informational only: the broker authorizes each call. */
@@ -170,12 +170,12 @@ export class ClientAccess {
     });
     const next = async (message: Uint8Array) => {
       if (server.user === null) return firstResponse(server, message);
-      let answer = message;
+      let response = message;
       await this.#attempt(server.user, () => {
-        answer = server.next(message);
+        response = server.next(message);
         return user === undefined ? null : control.callerOf(user);
       });
-      return answer;
+      return response;
     };
     return {
       get isDone() {
@@ -204,17 +204,17 @@ export class ClientAccess {
     name: string,
     check: () => BrokerCaller | null | Promise<BrokerCaller | null>,
   ): Promise<void> {
-    const { auditLog, client, control, wrong } = this.#parts;
-    await wrong.delay(client, name);
-    const caller = await unlessWrong(check);
+    const { auditLog, client, control, loginThrottle } = this.#parts;
+    await loginThrottle.delay(client, name);
+    const caller = await nullIfRejected(check);
     // A client that sends a password assumes that the cluster is secured, so reject it. Redis and Kafka do the same.
     if (caller === null && control.isOpen) throw new UnauthenticatedError(AUTHENTICATION_DISABLED);
     if (caller === null) {
-      wrong.recordFailure(client, name);
+      loginThrottle.recordFailure(client, name);
       auditLog?.recordFailedLogin(name, client);
       throw new UnauthenticatedError("invalid username or password");
     }
-    wrong.recordLoginSuccess(client, name);
+    loginThrottle.recordLoginSuccess(client, name);
     this.#become(caller);
     auditLog?.recordLogin(caller.name, client);
   }
@@ -241,7 +241,7 @@ function firstResponse(server: ScramServer, message: Uint8Array): Uint8Array {
   }
 }
 
-async function unlessWrong<T>(check: () => T | Promise<T>): Promise<T | null> {
+async function nullIfRejected<T>(check: () => T | Promise<T>): Promise<T | null> {
   try {
     return await check();
   } catch (error) {

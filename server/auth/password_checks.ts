@@ -15,7 +15,7 @@ import type { ScramCredential } from "../metadata/mod.ts";
 import { isPasswordOf, keyedHash } from "./scram.ts";
 
 /** Maximum number of concurrent checks. */
-const AT_ONCE = 2;
+const CONCURRENCY = 2;
 /**
  * Maximum number of queued checks per host, about one or two seconds of work. Above it, a random check is rejected.
  * ⛔ Without the limit, a host could keep the CPU busy for hours after it disconnects. If the newest check were rejected
@@ -28,9 +28,9 @@ const REMEMBERED_MAX = 10_000;
 const KEY_BYTES = 32;
 
 /** A queued check. */
-interface Turn {
+interface Waiter {
   readonly start: () => void;
-  readonly refuse: (error: Error) => void;
+  readonly reject: (error: Error) => void;
 }
 
 /** A password to check. */
@@ -46,10 +46,10 @@ export class PasswordChecks {
   readonly #key: Uint8Array;
   readonly #isPasswordOf: typeof isPasswordOf;
   /** LRU cache of correct passwords, each hashed together with its stored key. */
-  readonly #right = new BoundedMap<string, true>(REMEMBERED_MAX);
+  readonly #verified = new BoundedMap<string, true>(REMEMBERED_MAX);
   readonly #running: Map<string, Promise<boolean>> = new Map();
   /** Queued checks, by host. */
-  readonly #waiting: Map<string, Turn[]> = new Map();
+  readonly #waiting: Map<string, Waiter[]> = new Map();
   readonly #random: Pick<Random, "below">;
   #runs = 0;
 
@@ -68,20 +68,20 @@ export class PasswordChecks {
   /** Returns whether the password is correct. @throws {UnavailableError} if the host has too many queued checks. */
   async check({ credential, host, password }: PasswordAttempt): Promise<boolean> {
     const hash = keyedHash(this.#key, credential.storedKey, password);
-    if (this.#right.has(hash)) {
-      this.#right.renew(hash, true);
+    if (this.#verified.has(hash)) {
+      this.#verified.renew(hash, true);
       return true;
     }
     const running = this.#running.get(hash) ??
       this.#run(host, () => this.#isPasswordOf(credential, password));
     this.#running.set(hash, running);
-    const isRight = await running.finally(() => this.#running.delete(hash));
-    if (isRight) this.#right.set(hash, true);
-    return isRight;
+    const isValid = await running.finally(() => this.#running.delete(hash));
+    if (isValid) this.#verified.set(hash, true);
+    return isValid;
   }
 
   async #run(host: string, check: () => Promise<boolean>): Promise<boolean> {
-    if (this.#runs >= AT_ONCE) await this.#turnOf(host);
+    if (this.#runs >= CONCURRENCY) await this.#awaitSlot(host);
     else this.#runs++;
     try {
       return await check();
@@ -90,15 +90,15 @@ export class PasswordChecks {
     }
   }
 
-  async #turnOf(host: string): Promise<void> {
+  async #awaitSlot(host: string): Promise<void> {
     const ofHost = this.#waiting.get(host) ?? [];
-    await new Promise<void>((start, refuse) => {
-      ofHost.push({ start, refuse });
+    await new Promise<void>((start, reject) => {
+      ofHost.push({ start, reject });
       this.#waiting.set(host, ofHost);
       if (ofHost.length <= WAITING_MAX) return;
-      const [unlucky] = ofHost.splice(this.#random.below(ofHost.length), 1);
+      const [evicted] = ofHost.splice(this.#random.below(ofHost.length), 1);
       const text = `too many concurrent logins from ${host}: retry`;
-      unlucky!.refuse(new UnavailableError(text));
+      evicted!.reject(new UnavailableError(text));
     });
   }
 

@@ -18,7 +18,7 @@ function credentialOf(user: number): ScramCredential {
   };
 }
 
-/** Checks that end only when the test lets them. */
+/** Password checks that complete only when the test completes them. */
 function make() {
   const begun: { user: number; end: () => void }[] = [];
   const check = ({ storedKey }: ScramCredential, password: Uint8Array) =>
@@ -33,7 +33,7 @@ function make() {
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-Deno.test("PasswordChecks computes once for clients that come together, and not again for a right password", async () => {
+Deno.test("PasswordChecks deduplicates concurrent checks and caches a correct password", async () => {
   const { ask, begun } = make();
   const together = [ask(1), ask(1), ask(1, { host: "other" })];
   await turn();
@@ -53,7 +53,7 @@ Deno.test("PasswordChecks computes once for clients that come together, and not 
   assert.equal(begun.length, 4, "it is remembered for one user");
 });
 
-Deno.test("PasswordChecks runs two checks at once, and lets hosts take turns", async () => {
+Deno.test("PasswordChecks runs two checks concurrently and serves hosts round-robin", async () => {
   const { ask, begun } = make();
   const guesses = [1, 2, 3, 4, 5].map((user) => ask(user, { host: "guesser" }));
   const honest = [8, 9].map((user) => ask(user, { host: "honest" }));
@@ -66,7 +66,7 @@ Deno.test("PasswordChecks runs two checks at once, and lets hosts take turns", a
   await Promise.all([...guesses, ...honest]);
 });
 
-Deno.test("PasswordChecks refuses any of those that a host wants too much, and serves others", async () => {
+Deno.test("PasswordChecks rejects random checks of a host that exceeds its limit, and serves other hosts", async () => {
   const { ask, begun } = make();
   const wrong = (i: number) => ({ host: "guesser", password: Uint8Array.of(i & 0xff, i >> 8) });
   const tooMany = 100;
@@ -78,9 +78,11 @@ Deno.test("PasswordChecks refuses any of those that a host wants too much, and s
     begun[ended]!.end();
   }
   assert.equal(await honest, true);
-  const refused = (await all).flatMap((one, i) => one.status === "rejected" ? [{ ...one, i }] : []);
-  assert.equal(refused.length, tooMany);
-  assert.ok(refused.every(({ reason }) => reason instanceof UnavailableError));
-  // Who comes last has as much luck as others.
-  assert.ok(refused.some(({ i }) => i < WAITING_MAX) && refused.some(({ i }) => i > WAITING_MAX));
+  const rejected = (await all).flatMap((one, i) =>
+    one.status === "rejected" ? [{ ...one, i }] : []
+  );
+  assert.equal(rejected.length, tooMany);
+  assert.ok(rejected.every(({ reason }) => reason instanceof UnavailableError));
+  // Late arrivals are no more likely to be rejected than early ones.
+  assert.ok(rejected.some(({ i }) => i < WAITING_MAX) && rejected.some(({ i }) => i > WAITING_MAX));
 });

@@ -6,7 +6,7 @@ const parse = (text: string) => {
   return login && [login.user, new TextDecoder().decode(login.password)];
 };
 
-Deno.test("parsePlain() reads name and password, and nothing else", () => {
+Deno.test("parsePlain() parses the username and password, and rejects other input", () => {
   assert.deepEqual(parse("\0alice\0pass"), ["alice", "pass"]);
   assert.deepEqual(parse("alice\0alice\0"), ["alice", ""]);
   for (const other of ["", "alice\0pass", "\0a\0b\0c", "bob\0alice\0pass"]) {

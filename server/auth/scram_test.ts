@@ -25,7 +25,7 @@ function serverWith(credential: ScramCredential, nonce = "3rfcNHYJY1ZVvWVs7j") {
   return { asked, exchange, next: (message: string) => text(exchange.next(bytes(message))) };
 }
 
-Deno.test("ScramServer answers as the example in RFC 7677", async () => {
+Deno.test("ScramServer reproduces the example in RFC 7677", async () => {
   const salt = Uint8Array.from(atob("W22ZaJ0SNY7soEsUEjb6gQ=="), (c) => c.charCodeAt(0));
   const keys = await scramKeys("SCRAM-SHA-256", bytes("pencil"), { salt });
   const credential = { mechanism: "SCRAM-SHA-256", ...keys } as const;
@@ -41,7 +41,7 @@ Deno.test("ScramServer answers as the example in RFC 7677", async () => {
 });
 
 for (const mechanism of SCRAM_MECHANISMS) {
-  Deno.test(`ScramServer lets only the right password in, with ${mechanism}`, async () => {
+  Deno.test(`ScramServer accepts only the correct password with ${mechanism}`, async () => {
     const credential = await credentialOf(mechanism, "pass wörd");
     const user = "a,b=c é";
     for (const repeatsNonce of [false, true]) {
@@ -61,7 +61,7 @@ for (const mechanism of SCRAM_MECHANISMS) {
   });
 }
 
-Deno.test("ScramServer refuses what isn't SCRAM, other users and other nonces", async () => {
+Deno.test("ScramServer rejects malformed messages, mismatched users and mismatched nonces", async () => {
   const credential = await credentialOf("SCRAM-SHA-256", "p");
   const impossible = [
     "",
@@ -87,12 +87,12 @@ Deno.test("ScramServer refuses what isn't SCRAM, other users and other nonces", 
   }
 });
 
-Deno.test("ScramServer takes a client that acts for itself", async () => {
+Deno.test("ScramServer accepts an authorization id that equals the username", async () => {
   const server = serverWith(await credentialOf("SCRAM-SHA-256", "p"));
   assert.match(server.next("y,a=user,n=user,r=abc,ext=1"), /^r=abc/);
 });
 
-Deno.test("credentialOfSalted() gives the keys of a password that the client has salted", async () => {
+Deno.test("credentialOfSalted() derives the keys from a salted password", async () => {
   const credential = await credentialOf("SCRAM-SHA-512", "p");
   const salted = pbkdf2Sync("p", "salt", credential.iterations, 64, "sha512");
   assert.deepEqual(credentialOfSalted(new Uint8Array(salted), credential), credential);
@@ -100,7 +100,7 @@ Deno.test("credentialOfSalted() gives the keys of a password that the client has
   assert.ok(!await isPasswordOf(credential, bytes("q")));
 });
 
-Deno.test("unknownUserCredential() always gives a name the same salt, and another one to other names", () => {
+Deno.test("unknownUserCredential() returns a stable, distinct salt for each name", () => {
   const ofName = (name: string) =>
     unknownUserCredential(name, { mechanism: "SCRAM-SHA-256", secret: bytes("secret") });
   assert.deepEqual(ofName("a"), ofName("a"));

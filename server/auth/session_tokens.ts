@@ -41,12 +41,12 @@ export class SessionTokens {
     { endMs, password }: { endMs: number; password: Uint8Array },
   ): Promise<string> {
     const encodedName = new TextEncoder().encode(name).toBase64(BASE64_URL);
-    const place = `${Math.floor(endMs / 1000)}.${encodedName}`;
+    const payload = `${Math.floor(endMs / 1000)}.${encodedName}`;
     for (const credential of await this.#parts.credentialsOf(name)) {
       const clientKey = await clientKeyOf(credential, password);
-      const proof = proofOf(credential, clientKey, this.#signed(place));
-      if (!isProof(credential, proof, this.#signed(place))) continue;
-      return `${place}.${proof.toBase64(BASE64_URL)}`;
+      const proof = proofOf(credential, clientKey, this.#signed(payload));
+      if (!isProof(credential, proof, this.#signed(payload))) continue;
+      return `${payload}.${proof.toBase64(BASE64_URL)}`;
     }
     throw new UnauthenticatedError("the password has changed: log in again");
   }
@@ -63,8 +63,8 @@ export class SessionTokens {
   }
 
   /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */
-  #signed(place: string): string {
-    return `session ${place} ${this.#parts.secret().toBase64()}`;
+  #signed(payload: string): string {
+    return `session ${payload} ${this.#parts.secret().toBase64()}`;
   }
 }
 

@@ -30,8 +30,8 @@ export class UserAcls {
   readonly #groups: NamePatterns;
   readonly #transactions: NamePatterns;
 
-  constructor(rights: readonly AclBinding[]) {
-    const of = (resource: Resource) => rights.filter((right) => right.resource === resource);
+  constructor(acls: readonly AclBinding[]) {
+    const of = (resource: Resource) => acls.filter((acl) => acl.resource === resource);
     // ⛔ `write` on the cluster permits nothing, not even `describe`. It is stored only because Kafka's tools grant it
     // (protocols/kafka/apis/acls.ts).
     const ofCluster = of("cluster").filter(({ operation }) => operation !== "write");
@@ -69,12 +69,12 @@ class NamePatterns {
   /** The distinct prefix lengths. A check costs one lookup per length, regardless of the number of ACLs. */
   readonly #lengths: readonly number[];
   readonly #remembered: Map<string, Mask> = new Map();
-  readonly #nameOf: (asked: string) => string;
+  readonly #nameOf: (requested: string) => string;
 
   /** @param nameOf Maps a requested name to the name that ACLs use. */
-  constructor(rights: readonly AclBinding[], nameOf: (asked: string) => string = (name) => name) {
+  constructor(acls: readonly AclBinding[], nameOf: (requested: string) => string = (name) => name) {
     this.#nameOf = nameOf;
-    for (const { isPrefix, name, operation } of rights) {
+    for (const { isPrefix, name, operation } of acls) {
       const included = INCLUDE_DESCRIBE.includes(operation) ? bitOf("describe") : 0;
       const masks = isPrefix ? this.#prefixes : this.#names;
       masks.set(name, (masks.get(name) ?? 0) | bitOf(operation) | included);

@@ -6,7 +6,7 @@ import { UserAcls } from "./user_acls.ts";
 
 const name = fc.string({ unit: fc.constantFrom("a", "b", "."), minLength: 1, maxLength: 4 });
 const operation = fc.constantFrom(...OPERATIONS);
-const right: fc.Arbitrary<AclBinding> = fc.oneof(
+const acl: fc.Arbitrary<AclBinding> = fc.oneof(
   fc.record({
     operation,
     resource: fc.constantFrom<Resource>("topic", "group"),
@@ -14,7 +14,7 @@ const right: fc.Arbitrary<AclBinding> = fc.oneof(
     isPrefix: fc.boolean(),
   }),
   fc.constant<AclBinding>({ operation: "read", resource: "topic", name: "", isPrefix: true }),
-  // An administrator may do everything: rarely, or there would be nothing else to see.
+  // Superusers are rare here, because they would mask all other rules.
   fc.record({
     operation: fc.constantFrom<Operation>("create", "describe", "create", "write", "alter"),
     resource: fc.constant<Resource>("cluster"),
@@ -23,33 +23,33 @@ const right: fc.Arbitrary<AclBinding> = fc.oneof(
   }),
 );
 
-/** The rules, as the documentation has them. */
-function naive(rights: readonly AclBinding[], asked: Omit<AclBinding, "isPrefix">): boolean {
-  return rights.some((right) => {
-    if (right.resource === "cluster" && right.operation === "alter") return true;
-    if (right.resource === "cluster" && right.operation === "write") return false;
-    const includes = right.operation === asked.operation ||
-      (asked.operation === "describe" && right.operation !== "create");
+/** A naive implementation of the documented rules. */
+function naive(acls: readonly AclBinding[], requested: Omit<AclBinding, "isPrefix">): boolean {
+  return acls.some((acl) => {
+    if (acl.resource === "cluster" && acl.operation === "alter") return true;
+    if (acl.resource === "cluster" && acl.operation === "write") return false;
+    const includes = acl.operation === requested.operation ||
+      (requested.operation === "describe" && acl.operation !== "create");
     if (!includes) return false;
-    if (right.resource === "cluster" && asked.resource === "topic") {
-      return asked.operation === "create";
+    if (acl.resource === "cluster" && requested.resource === "topic") {
+      return requested.operation === "create";
     }
-    if (right.resource !== asked.resource) return false;
-    return right.isPrefix ? asked.name.startsWith(right.name) : asked.name === right.name;
+    if (acl.resource !== requested.resource) return false;
+    return acl.isPrefix ? requested.name.startsWith(acl.name) : requested.name === acl.name;
   });
 }
 
-Deno.test("UserAcls.may() answers as a look at all rights would, also when it is asked again", () => {
+Deno.test("UserAcls.may() matches a linear scan of all ACLs, including for cached results", () => {
   fc.assert(
     fc.property(
-      fc.array(right, { maxLength: 6 }),
+      fc.array(acl, { maxLength: 6 }),
       fc.array(name, { maxLength: 5 }),
-      (rights, names) => {
-        const compiled = new UserAcls(rights);
+      (acls, names) => {
+        const compiled = new UserAcls(acls);
         for (const resource of RESOURCES) {
           for (const each of resource === "cluster" ? [""] : [...names, ...names]) {
             for (const operation of OPERATIONS) {
-              const expected = naive(rights, { operation, resource, name: each });
+              const expected = naive(acls, { operation, resource, name: each });
               assert.equal(compiled.may(operation, resource, each), expected);
               if (resource !== "topic") continue;
               assert.equal(compiled.may(operation, resource, partitionName(each, 3)), expected);
@@ -62,20 +62,20 @@ Deno.test("UserAcls.may() answers as a look at all rights would, also when it is
   );
 });
 
-Deno.test("UserAcls answers quickly, however many rights and names there are", () => {
-  const rights = Array.from({ length: 100_000 }, (_, i): AclBinding => ({
+Deno.test("UserAcls stays fast with many ACLs and names", () => {
+  const acls = Array.from({ length: 100_000 }, (_, i): AclBinding => ({
     operation: "read",
     resource: "topic",
     name: `team${i}.`,
     isPrefix: true,
   }));
-  const compiled = new UserAcls(rights);
-  // One look at all rights for each name would be 10,000,000,000 comparisons.
+  const compiled = new UserAcls(acls);
+  // A linear scan per name would take 10,000,000,000 comparisons.
   for (let i = 0; i < 100_000; i++) assert.ok(compiled.may("read", "topic", `team${i}.logs`));
 });
 
-Deno.test("UserAcls doesn't remember long names, with which a client could fill the memory", () => {
-  const rights = new UserAcls([
+Deno.test("UserAcls doesn't cache long names, which a client could use to exhaust memory", () => {
+  const acls = new UserAcls([
     { operation: "read", resource: "group", name: "a", isPrefix: true },
   ]);
   const remembered: unknown[] = [];
@@ -85,8 +85,8 @@ Deno.test("UserAcls doesn't remember long names, with which a client could fill 
     return set.call(this, key, value);
   };
   try {
-    assert.ok(rights.may("read", "group", "a".repeat(30_000)));
-    assert.ok(rights.may("read", "group", "aa"));
+    assert.ok(acls.may("read", "group", "a".repeat(30_000)));
+    assert.ok(acls.may("read", "group", "aa"));
   } finally {
     Map.prototype.set = set;
   }

@@ -63,7 +63,7 @@ export class NodeAdmin {
         `${
           missing.join(", ")
         }. Restart them. If their disks are permanently lost, create a new cluster from the data that walrus dump ` +
-        `recovers from the other nodes (OPERATIONS.md, "A majority is gone for good")`,
+        `recovers from the other nodes (see docs/operating/runbooks/quorum-lost.md)`,
     );
   }
 }

@@ -5,7 +5,7 @@
  */
 
 import { UnavailableError } from "../common/mod.ts";
-import { ANSWERED } from "../replication/mod.ts";
+import { CONFIRMED } from "../replication/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { PartitionChooser } from "./partition_chooser.ts";
 
@@ -39,7 +39,7 @@ export function unavailableBroker(reason: string): Broker {
       postpone: () => () => {},
       startOffset: () => 0,
     }),
-    confirmLeadership: () => ANSWERED, // `emptyFetchFrom` returns nothing to confirm
+    confirmLeadership: () => CONFIRMED, // `emptyFetchFrom` returns nothing to confirm
     emptyFetchFrom: () => null,
     zoneFetch: () => null,
     growth: () => ({ done: Promise.resolve(), cancel: () => {} }),

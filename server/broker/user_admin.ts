@@ -53,20 +53,20 @@ export class UserAdmin {
   /** Lists all users, and all other principals that have ACLs. */
   async list(): Promise<readonly UserReport[]> {
     await this.#refresh();
-    const { byName, rights } = this.#parts.metadata.state.users;
-    return [...new Set([...byName.keys(), ...rights.keys()])].sort().map((name) =>
+    const { byName, acls } = this.#parts.metadata.state.users;
+    return [...new Set([...byName.keys(), ...acls.keys()])].sort().map((name) =>
       this.#reportOf(name)
     );
   }
 
   #reportOf(name: string): UserReport {
-    const { byName, rights } = this.#parts.metadata.state.users;
+    const { byName, acls } = this.#parts.metadata.state.users;
     const { credentials = [], quota = NO_QUOTA } = byName.get(name) ?? {};
     return {
       name,
       credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
       quota,
-      rights: rights.get(name) ?? [],
+      acls: acls.get(name) ?? [],
     };
   }
 
@@ -117,10 +117,10 @@ export class UserAdmin {
   /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
   async remove(name: string): Promise<void> {
     await this.#refresh();
-    const { byName, rights } = this.#parts.metadata.state.users;
+    const { byName, acls } = this.#parts.metadata.state.users;
     const wasThere = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
-    const left = byName.has(name) ? undefined : rights.get(name);
+    const left = byName.has(name) ? undefined : acls.get(name);
     if (left === undefined) {
       const isGone = () => wasThere && this.#user(name) === undefined;
       await this.#proposeOnce({ kind: "removeUser", name }, isGone);

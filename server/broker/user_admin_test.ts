@@ -27,7 +27,7 @@ Deno.test("UserAdmin adds and removes a user when a lost response causes a retry
   await assert.rejects(add("bob"), /user bob already exists/);
   await users.removeCredential("bob", "SCRAM-SHA-256");
   await users.remove("bob");
-  await assert.rejects(users.remove("bob"), /there is no user bob/);
+  await assert.rejects(users.remove("bob"), /user bob does not exist/);
   await assert.rejects(users.remove("alice"), /the last user/);
 });
 

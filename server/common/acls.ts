@@ -65,9 +65,9 @@ export function isUserName(name: string): boolean {
 }
 
 /** Formats ACLs as arguments of `walrus cli grant`. All of them must be for the same resource. */
-export function aclsText(rights: readonly AclBinding[]): string {
-  const operations = rights.map(({ operation }) => operation).join(",");
-  return `${operations} ${resourceText(rights[0]!)}`;
+export function aclsText(acls: readonly AclBinding[]): string {
+  const operations = acls.map(({ operation }) => operation).join(",");
+  return `${operations} ${resourceText(acls[0]!)}`;
 }
 
 /** Formats an ACL's resource pattern: `topic logs*`, `group billing` or `cluster`. */

@@ -32,7 +32,7 @@ const ERROR_LENGTH_MAX = 500;
 
 /** The static description of a job. */
 export interface JobDefinition {
-  /** Name in kebab-case. It is a Prometheus label, and needs a row under "Background jobs" in spec/OPERATIONS.md. */
+  /** Name in kebab-case. It is a Prometheus label, and needs a row in docs/operating/background-jobs.md. */
   readonly name: string;
   /** The consequence of a failure, as a clause: "segments are not offloaded". It must not name a topic. */
   readonly impact: string;

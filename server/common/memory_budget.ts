@@ -25,13 +25,13 @@ export const MEMORY_SHARES = {
   /** Buffers of client connections. This share also limits the number of connections. */
   connections: { percent: 12, mibMax: 512 },
   /** Requests above 128 KiB that are being read or handled. */
-  longRequests: { percent: 6, mibMax: 128 },
+  largeRequests: { percent: 6, mibMax: 128 },
   /** Per-partition and per-item state of requests, and their unsent responses. */
   requestState: { percent: 4, mibMax: 256 },
   /** Fetched records and pages that clients have not read yet. */
   responses: { percent: 4, mibMax: 32 },
   /** Messages above 1 MiB, decompressed, from their read until the client has received them. */
-  longMessages: { percent: 8, mibMax: 96 },
+  largeMessages: { percent: 8, mibMax: 96 },
   /** Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`). */
   readCache: { percent: 8, mibMax: 176 },
   /** Idle buffers for appends. */

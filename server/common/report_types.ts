@@ -50,9 +50,9 @@ export interface NodeReport {
   /** Whether an operator has declared the node permanently lost, along with any data that only it has. */
   isDeclaredLost: boolean;
   /** Number of open segments that the node leads. */
-  leads: number;
+  leaderCount: number;
   /** Number of segment replicas on the node. */
-  holds: number;
+  replicaCount: number;
 }
 
 /** One partition of a topic. */
@@ -126,7 +126,7 @@ export interface UserReport {
   /** The user's SCRAM credentials. A user without any cannot authenticate. */
   readonly credentials: readonly { readonly mechanism: string; readonly iterations: number }[];
   readonly quota: Quota;
-  readonly rights: readonly AclBinding[];
+  readonly acls: readonly AclBinding[];
 }
 
 /** The open and completing transactions, oldest first. `Transaction` in the HTTP API documents the fields. */

@@ -18,7 +18,7 @@ function setUp() {
   return { apply, claim, state };
 }
 
-Deno.test("claimBackup takes only the next number, and keeps the newest tokens", () => {
+Deno.test("claimBackup accepts only the next number, and retains the newest tokens", () => {
   const { claim, state } = setUp();
   assert.deepEqual([claim(1), claim(1), claim(1, "other"), claim(3)], [true, true, false, false]);
   for (let number = 2; number <= CLAIMS_MAX + 1; number++) assert.ok(claim(number));
@@ -26,7 +26,7 @@ Deno.test("claimBackup takes only the next number, and keeps the newest tokens",
   assert.deepEqual([claimCount, tokens.length, tokens[0]], [CLAIMS_MAX + 1, CLAIMS_MAX, "t2"]);
 });
 
-Deno.test("A conflict is in snapshots, and refuses claims until the backup moves", () => {
+Deno.test("A conflict survives snapshots, and blocks claims until the backup moves", () => {
   const { apply, claim, state } = setUp();
   claim(1);
   apply({ kind: "reportBackupConflict", suffix: "", conflict: "a clone" });
@@ -37,7 +37,7 @@ Deno.test("A conflict is in snapshots, and refuses claims until the backup moves
   assert.deepEqual([backupFolderOf(state, "c"), claim(1, "t", ".a")], ["c.a", true]);
 });
 
-Deno.test("After a move, late commands for the old folder are refused", () => {
+Deno.test("After a move, late commands for the old folder are rejected", () => {
   const { apply, claim, state } = setUp();
   apply(MOVE);
   const segments = [{ partition: "t", segment: 1, generation: 0, sha256: "ab".repeat(32) }];

@@ -171,7 +171,7 @@ export const quota: Field<Quota> = struct<Quota>({
 });
 
 /** Codec for the ACLs of one principal. */
-export const rights: Field<readonly AclBinding[]> = list(struct<AclBinding>({
+export const acls: Field<readonly AclBinding[]> = list(struct<AclBinding>({
   operation: oneOf(OPERATIONS),
   resource: oneOf(RESOURCES),
   isPrefix: bool,
@@ -302,8 +302,8 @@ const COMMANDS = {
     abortedFrom: orNull(u64),
   }),
   /**
-   * ⛔ Starts a recovery. The segment's leader must stop if it is still running, and only a recovery can seal the segment
-   * from then on. Has no effect unless the segment is open.
+   * ⛔ Starts a recovery. The segment's leader must stop if it is still running, and only a recovery can seal the
+   * segment from then on. Has no effect unless the segment is open.
    */
   beginSeal: struct({ partition: string, segment: u32 }),
   /** Stops placing new segments on the node, and moves its replicas to other nodes. */
@@ -368,10 +368,11 @@ const COMMANDS = {
   /** Removes a user and its ACLs. Rejected for the last user, because that would disable authentication. */
   removeUser: struct({ name: string }),
   /** Adds and removes ACLs of a principal. Adding an existing ACL or removing an absent one is a no-op. */
-  alterAcls: struct({ user: string, add: rights, remove: rights }),
+  alterAcls: struct({ user: string, add: acls, remove: acls }),
   /**
-   * Allocates the partition's next generation for a log that will replace `segment` and possibly later segments. Cancels
-   * the previous rewrite. ⛔ Create the log only afterwards, because nodes delete logs of superseded generations.
+   * Allocates the partition's next generation for a log that will replace `segment` and possibly later segments.
+   * Cancels the previous rewrite. ⛔ Create the log only afterwards, because nodes delete logs of superseded
+   * generations.
    */
   beginRewrite: struct({ ...REWRITE, segment: u32, node: u32, nodeEpoch: string }),
   /**
@@ -455,8 +456,8 @@ const COMMANDS = {
    */
   offloadSegments: struct({ folder: string, segments: logs }),
   /**
-   * Creates a topic with sealed segments whose logs are on `node` and have this generation. Rejected if the topic exists
-   * or the node epoch has changed.
+   * Creates a topic with sealed segments whose logs are on `node` and have this generation. Rejected if the topic
+   * exists or the node epoch has changed.
    */
   importTopic: struct({
     ...NEW_TOPIC,
@@ -493,8 +494,8 @@ const COMMANDS = {
     topic: string,
     topicEpoch: u32,
     /**
-     * ⛔ The value of `TopicInfo.reassignments` that the proposer read. Without this check, a retried command could lower
-     * a replication factor that another client has since raised.
+     * ⛔ The value of `TopicInfo.reassignments` that the proposer read. Without this check, a retried command could
+     * lower a replication factor that another client has since raised.
      */
     expectedReassignments: u32,
     replicationFactor: u32,
@@ -559,8 +560,8 @@ export function readFormat(reader: ByteReader, what: string): number {
 }
 
 /**
- * Three-way merge: applies a client's change from `before` to `wanted` to the current settings `now`. A setting that has
- * changed since `before` keeps its current value.
+ * Three-way merge: applies a client's change from `before` to `wanted` to the current settings `now`. A setting that
+ * has changed since `before` keeps its current value.
  *
  * ⛔ This holds even if the client changes the same setting. The command may be a retry after a lost response, and it
  * must not undo another client's acknowledged change.

@@ -1,8 +1,8 @@
 /**
  * Tracks which user last changed a queue's dead-letter settings. No I/O.
  *
- * Settings are keyed by queue name, so they also apply to queues that are created later on other topics. The user's ACLs
- * are therefore checked for each dead letter (see `features/queues/dead_letter_authorization.ts`).
+ * Settings are keyed by queue name, so they also apply to queues that are created later on other topics. The user's
+ * ACLs are therefore checked for each dead letter (see `features/queues/dead_letter_authorization.ts`).
  *
  * @module
  */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { defaultDeadLetterTopicOf } from "./dead_letter_topics.ts";
 
-Deno.test("defaultDeadLetterTopicOf() never gives two queues the same topic", () => {
+Deno.test("defaultDeadLetterTopicOf() never returns the same topic for two queues", () => {
   const hashed = defaultDeadLetterTopicOf({ topic: "a", name: "b.c" });
   const queues = [
     ["a.b", "c"],

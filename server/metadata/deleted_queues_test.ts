@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DELETED_QUEUES_MAX, DeletedQueues } from "./deleted_queues.ts";
 
-Deno.test("DeletedQueues is bounded, and evicts the oldest of the owner with the most", () => {
+Deno.test("DeletedQueues is bounded, and evicts the oldest entry of the largest owner", () => {
   const deleted = new DeletedQueues();
   deleted.add({ topic: "t", name: "careful", owner: "ada", mayRejoin: false });
   for (let index = 0; index < DELETED_QUEUES_MAX + 1; index++) {

@@ -1,5 +1,5 @@
 /**
- * The metadata of folded segments (see docs/internals/backup.md). No I/O.
+ * The metadata of folded segments (see docs/internals/tiered-storage.md). No I/O.
  *
  * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called a *folded range*. A
  * *segment manifest* in the bucket lists the segments. The range has the fields of a single offloaded segment:

@@ -12,7 +12,7 @@ const FOLDER = "cluster";
 const digest = (number: number) => `${number}`.padStart(64, "0");
 const MANIFEST = digest(999);
 
-/** Topic `t` with six offloaded segments of ten entries. `seals` changes the seals by their numbers. */
+/** Topic `t` with six offloaded segments of ten messages. `seals` overrides seals by segment number. */
 function offloaded(seals: Record<number, Partial<CommandOf<"sealSegment">>> = {}): MetadataState {
   const numbers = [1, 2, 3, 4, 5, 6];
   const segments = numbers.map((segment) => (
@@ -44,7 +44,7 @@ const trimming = (firstSegment: number, firstOffset = 0): Command => (
   { kind: "trimPartition", partition: "t", firstSegment, firstOffset }
 );
 
-Deno.test("foldSegments replaces segments by their sums, once, and a snapshot keeps that", () => {
+Deno.test("foldSegments replaces segments with their totals once, and the fold survives a snapshot", () => {
   const aborts = { hasProducers: true, abortedFrom: 15 };
   const state = offloaded({ 3: aborts, 4: { ...aborts, abortedFrom: 31 }, 6: aborts });
   const first = folding(state, 2, 3);
@@ -65,7 +65,7 @@ Deno.test("foldSegments replaces segments by their sums, once, and a snapshot ke
   assert.deepEqual({ ...copy, topic: null }, { ...partition, topic: null });
 });
 
-Deno.test("F1: foldSegments is refused if a segment has changed", () => {
+Deno.test("F1: foldSegments is rejected if a segment has changed", () => {
   const state = offloaded(), command = folding(state, 1, 3);
   const [first, ...rest] = command.replaced;
   for (const other of [{ generation: 1 }, { sha256: digest(7) }]) {
@@ -77,7 +77,7 @@ Deno.test("F1: foldSegments is refused if a segment has changed", () => {
   assert.equal(entriesOf(state), "2 3 4 5 6 7");
 });
 
-Deno.test("F3: a manifest that is gone is never named again", () => {
+Deno.test("F3: an obsolete manifest is never referenced again", () => {
   const state = offloaded(), late = { ...folding(state, 4, 5), sha256: digest(45) };
   const isGone = (sequence: number, sha256: string) =>
     isManifestObsolete(state, { partition: "t", topicEpoch: 1, sequence, sha256 });
@@ -89,7 +89,7 @@ Deno.test("F3: a manifest that is gone is never named again", () => {
   assert.ok(isGone(1, MANIFEST) && isGone(2, MANIFEST));
 });
 
-Deno.test("F4: what the next leader reads, and a possible loss, are not folded", () => {
+Deno.test("F4: segments with inherited state or possible data loss are not folded", () => {
   const lists = offloaded({ 6: { hasQueues: true, listsFrom: 3 } });
   assert.ok(isDone(lists, {
     kind: "createQueue",
@@ -112,7 +112,7 @@ Deno.test("F4: what the next leader reads, and a possible loss, are not folded",
   }
 });
 
-Deno.test("trimPartition keeps a range that has a segment which stays, and hides offsets in it", () => {
+Deno.test("trimPartition retains a range with a retained segment, and advances the log start offset into it", () => {
   const state = offloaded(), partition = state.partitions.get("t")!;
   assert.ok(isDone(state, folding(state, 2, 5)));
   // Both were proposed before the fold.
@@ -122,7 +122,7 @@ Deno.test("trimPartition keeps a range that has a segment which stays, and hides
   assert.deepEqual(gone, [true, false, false, false]);
 });
 
-Deno.test("trimFolded shortens only the first entry, and unfoldSegments brings back what is left", () => {
+Deno.test("trimFolded shortens only the first range, and unfoldSegments restores the remainder", () => {
   const state = offloaded({
     4: { hasProducers: true, abortedFrom: 31 },
     6: { hasProducers: true },
@@ -154,7 +154,7 @@ Deno.test("neededUnfolded() follows aborted transactions back from a segment wit
   assert.deepEqual(needed.map(({ number }) => number), [2, 4, 5]);
 });
 
-Deno.test("MetadataMachine.encodeInSteps() has the state of its first step, whatever is applied later", () => {
+Deno.test("MetadataMachine.encodeInSteps() encodes the state at its first step, despite later commands", () => {
   const partitions = Array(600).fill({ leader: 1, replicas: [1] }), partition = "t/599";
   const object = { partition, segment: 1, generation: 0, sha256: MANIFEST };
   const later: Command[] = [
@@ -182,7 +182,7 @@ Deno.test("MetadataMachine.encodeInSteps() has the state of its first step, what
   }
 });
 
-Deno.test("estimatedSnapshotBytes() is a little above the size of a snapshot with many segments", () => {
+Deno.test("estimatedSnapshotBytes() slightly overestimates a snapshot with many segments", () => {
   const numbers = Array.from({ length: 200 }, (_, at) => at + 1);
   const segments = numbers.map((segment) => (
     { partition: "t", segment, generation: 0, sha256: MANIFEST }

@@ -6,13 +6,13 @@ import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { logStartOffsetOf, type MetadataState, segmentAt, segmentOf } from "./state.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
-/** The leader seals a segment of topic `t`. */
+/** Returns a leader's seal command for a segment of topic `t`. */
 const seal = (segment: number, count: number, fields = {}) =>
   sealing(segment, count, { expectedNodeEpoch: "r1", ...fields });
 
 const begin = (segment: number): Command => ({ kind: "beginSeal", partition: "t", segment });
 
-/** Topic `t` after these commands. */
+/** Returns the state of topic `t` after these commands. */
 const topicAfter = (...commands: Command[]): MetadataState =>
   stateAfter([registration(1), creation([1]), ...commands]);
 
@@ -25,10 +25,10 @@ function apply(state: MetadataState, command: Command): Change[] {
   return changes;
 }
 
-Deno.test("MetadataState.apply() drops a segment that is sealed without entries, and never uses its number again", () => {
+Deno.test("MetadataState.apply() drops a segment that is sealed empty, and never reuses its number", () => {
   const state = topicAfter(seal(1, 5));
   const cursor = 3;
-  // It may have control records, of cursors.
+  // It may have control records for cursor moves.
   const changes = apply(state, seal(2, 0, { length: 4, cursor }));
   assert.deepEqual(changes, [{ kind: "partition", partition: "t", segment: 2 }]);
   assert.deepEqual(numbersOf(state), [1, 3]);
@@ -43,12 +43,12 @@ Deno.test("MetadataState.apply() drops a segment that is sealed without entries,
   assert.deepEqual(numbersOf(state), [1, 3, 4]);
 });
 
-Deno.test("MetadataState.apply() refuses late commands for a dropped segment", () => {
+Deno.test("MetadataState.apply() rejects late commands for a dropped segment", () => {
   const state = topicAfter(begin(1), seal(1, 0, { expectedNodeEpoch: null }));
   const before = encodeSnapshot(state);
   const late: Command[] = [
     seal(1, 7),
-    // A second recovery has found entries: a deposed leader was still sending them.
+    // A second recovery found messages, because a deposed leader was still sending them.
     seal(1, 7, { expectedNodeEpoch: null }),
     begin(1),
     { kind: "addReplica", partition: "t", segment: 1, node: 1, expectedChanges: 0 },
@@ -57,7 +57,7 @@ Deno.test("MetadataState.apply() refuses late commands for a dropped segment", (
   assert.deepEqual(encodeSnapshot(state), before);
 });
 
-Deno.test("MetadataState.apply() keeps an empty segment that reports a loss, or knows producers", () => {
+Deno.test("MetadataState.apply() retains an empty segment with possible data loss or producer state", () => {
   const lost = { expectedNodeEpoch: null, mayHaveLost: true };
   const state = topicAfter(
     begin(1),
@@ -70,7 +70,7 @@ Deno.test("MetadataState.apply() keeps an empty segment that reports a loss, or 
   assert.equal(state.partitions.get("t")!.producersSegment, 2);
 });
 
-Deno.test("MetadataState.apply() trims behind a gap as without one", () => {
+Deno.test("MetadataState.apply() trims across a gap in segment numbers", () => {
   const state = topicAfter(seal(1, 5), seal(2, 0), seal(3, 5), seal(4, 5));
   const trim = { kind: "trimPartition" as const, partition: "t", firstOffset: 0 };
   apply(state, { ...trim, firstSegment: 2 });
@@ -81,25 +81,25 @@ Deno.test("MetadataState.apply() trims behind a gap as without one", () => {
 
 // 1. A client deletes all records. The open segment 2 is empty, so the command names it.
 // 2. Before the command is applied, node 2 becomes the leader: segment 2 is dropped.
-// 3. Segment 1 stays, since it knows producers. Its entries must be hidden all the same.
-Deno.test("MetadataState.apply() hides entries, though the segment that the command names was dropped meanwhile", () => {
+// 3. Segment 1 is retained for its producer state. The log start offset must still advance past its messages.
+Deno.test("MetadataState.apply() advances the log start offset even if the command's segment was dropped", () => {
   const state = topicAfter(seal(1, 5, { hasProducers: true }));
   const hide = { kind: "trimPartition" as const, partition: "t", firstSegment: 2, firstOffset: 5 };
   apply(state, seal(2, 0));
   apply(state, hide);
   const partition = state.partitions.get("t")!;
   assert.deepEqual([numbersOf(state), logStartOffsetOf(partition)], [[1, 3], 5]);
-  // It never hides what came later.
+  // It never deletes later messages.
   apply(state, { ...hide, firstOffset: 9 });
   assert.equal(logStartOffsetOf(partition), 5);
 });
 
-Deno.test("A partition with gaps has each entry where a list of all sealed segments has it", () => {
+Deno.test("A partition with gaps locates each message like a list of all sealed segments", () => {
   const step = fc.record({
     what: fc.constantFrom("seal", "seal", "seal", "trim", "hide"),
     count: fc.constantFrom(0, 0, 1, 3),
     hasProducers: fc.boolean(),
-    /** Which of all segments so far a trim names, and which of its offsets. */
+    /** Selects the segment and the offset for a trim. */
     segment: fc.nat(),
     offset: fc.nat(),
   });
@@ -120,7 +120,7 @@ Deno.test("A partition with gaps has each entry where a list of all sealed segme
         const { base, count } = sealed[at] ?? { base: end, count: 0 };
         const firstOffset = what === "hide" ? base + offset % (count + 1) : 0;
         apply(state, { kind: "trimPartition", partition: "t", firstSegment: at + 1, firstOffset });
-        // A trim takes whole segments, and hides entries of the one that it names.
+        // A trim deletes complete segments, and advances the log start offset within the segment that it names.
         assert.equal(
           logStartOffsetOf(partition),
           Math.max(first, what === "hide" ? firstOffset : base),

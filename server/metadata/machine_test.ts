@@ -13,7 +13,7 @@ Deno.test("MetadataMachine.isPermanentlyEnded() is true for a sealed segment onc
   assert.deepEqual(machine.apply(2, encodeCommand(SEAL)), { ok: true });
   assert.ok(
     !machine.isPermanentlyEnded({ partition: "t", segment: 1 }),
-    "the next process may not know",
+    "the seal may not survive a restart",
   );
   machine.restore(before, 1);
   machine.snapshotIsDurable(1);
@@ -27,11 +27,11 @@ Deno.test("MetadataMachine.isPermanentlyEnded() is true for a sealed segment onc
   assert.ok(!machine.isPermanentlyEnded({ partition: "t", segment: 2 }), "it is open");
   assert.ok(
     !machine.isPermanentlyEnded({ partition: "u", segment: 1 }),
-    "nobody knows that partition",
+    "the partition is unknown",
   );
 });
 
-Deno.test("MetadataMachine.isPermanentlyEnded() knows what a snapshot of this process says, too", () => {
+Deno.test("MetadataMachine.isPermanentlyEnded() also uses a snapshot that this process wrote", () => {
   const machine = new MetadataMachine();
   machine.apply(1, encodeCommand(CREATE));
   machine.apply(2, encodeCommand(SEAL));

@@ -44,7 +44,7 @@ const RETRY_MS = 30;
  * The response to a forwarded proposal: the command's Raft index and its rejection reason, if any. `null` if the
  * receiver is not the Raft leader.
  */
-export type ProposeResponse = { index: number; refusal: string | null } | null;
+export type ProposeResponse = { index: number; rejection: string | null } | null;
 
 /** The metadata RPCs. They carry Raft messages (`raft/message_codec.ts`) and encoded commands (`command.ts`). */
 export const METADATA_RPC = defineService("metadata", {
@@ -61,14 +61,15 @@ export function serveMetadata(
       if (isDurabilityClaim(message) && isOtherDisk(metadata, caller)) return;
       raft.step(caller.nodeId, message);
     },
-    propose: (command) => metadata.proposeHere(command.slice(), REQUEST_TIMEOUT_MS),
+    propose: (command) => metadata.proposeAsLeader(command.slice(), REQUEST_TIMEOUT_MS),
   });
 }
 
 /**
- * ⛔ Whether local metadata has a different incarnation for the sender's node id. Such a sender must not acknowledge data
- * on behalf of the registered directory. It may be a replacement that joined while this node was down, or a removed node
- * whose message was delayed. The handshake makes the same check, but the connection may predate the metadata change.
+ * ⛔ Whether local metadata has a different incarnation for the sender's node id. Such a sender must not acknowledge
+ * data on behalf of the registered directory. It may be a replacement that joined while this node was down, or a
+ * removed node whose message was delayed. The handshake makes the same check, but the connection may predate the
+ * metadata change.
  */
 function isOtherDisk(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
   const known = metadata.state.nodes.get(nodeId);
@@ -152,11 +153,11 @@ export class Metadata {
    * @throws {OutcomeUnknownError} if a leader may have accepted it but didn't respond in time.
    */
   propose(command: Command, options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
-    const answered = this.#propose(command, options);
-    this.#unanswered.add(answered);
-    const forget = () => void this.#unanswered.delete(answered);
-    answered.then(forget, forget);
-    return answered;
+    const proposal = this.#propose(command, options);
+    this.#unanswered.add(proposal);
+    const untrack = () => void this.#unanswered.delete(proposal);
+    proposal.then(untrack, untrack);
+    return proposal;
   }
 
   /**
@@ -205,13 +206,14 @@ export class Metadata {
    * Handles a forwarded proposal. It is never forwarded again, so two nodes with stale leader information can't pass it
    * back and forth.
    */
-  async proposeHere(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
+  async proposeAsLeader(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
-    // ⛔ Validate first. A malformed command can't be removed from the log, and would block the state machine everywhere.
+    // ⛔ Validate first. A malformed command can't be removed from the log, and would block the state machine
+    // everywhere.
     decodeCommand(command);
     const { index, result } = await this.#raft.propose(command, { timeoutMs });
     const outcome = result as Outcome;
-    return { index, refusal: outcome.ok ? null : outcome.reason };
+    return { index, rejection: outcome.ok ? null : outcome.reason };
   }
 
   /**
@@ -223,9 +225,9 @@ export class Metadata {
   refresh(options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     this.#refresh ??= Promise.resolve().then(() => {
       this.#refresh = null;
-      const askedMs = this.#clock.nowMs();
+      const requestedMs = this.#clock.nowMs();
       return this.#raft.readIndex(options).then(() => {
-        this.#refreshedMs = Math.max(this.#refreshedMs, askedMs);
+        this.#refreshedMs = Math.max(this.#refreshedMs, requestedMs);
       }, (error: Error) => {
         throw new UnavailableError(`failed to refresh metadata: ${error.message}`);
       });
@@ -261,10 +263,10 @@ export class Metadata {
     const { leader, id } = this.#raft.status;
     if (leader === null || leader === id) return "no leader";
     try {
-      const reply = await METADATA_RPC.propose.call(this.#peers, leader, bytes, { timeoutMs });
-      if (reply === null) return "no leader";
-      await this.#raft.waitApplied(reply.index, { timeoutMs });
-      return reply.refusal === null ? { ok: true } : { ok: false, reason: reply.refusal };
+      const response = await METADATA_RPC.propose.call(this.#peers, leader, bytes, { timeoutMs });
+      if (response === null) return "no leader";
+      await this.#raft.waitApplied(response.index, { timeoutMs });
+      return response.rejection === null ? { ok: true } : { ok: false, reason: response.rejection };
     } catch (error) {
       if (error instanceof RemoteError) return "unanswered";
       throw error;

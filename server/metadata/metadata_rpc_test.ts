@@ -38,7 +38,7 @@ Deno.test("The raft handler drops only durability claims from another disk with 
   assert.deepEqual(heard.splice(0), ["2 Heartbeat"]);
   say(2, "known disk");
   assert.equal(heard.splice(0).length, 3);
-  // This node may not know yet that the sender has joined.
+  // The sender's join may not be applied locally yet.
   say(3, "disk");
   assert.equal(heard.length, 3);
 });

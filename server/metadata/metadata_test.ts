@@ -8,7 +8,7 @@ import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
 import { Metadata, METADATA_RPC } from "./metadata.ts";
 
-Deno.test("Metadata.stop() ends proposals that wait for a leader", async () => {
+Deno.test("Metadata.stop() fails proposals that are waiting for a leader", async () => {
   const clock = new SimClock();
   const metadata = new Metadata({
     machine: new MetadataMachine(),
@@ -24,7 +24,7 @@ Deno.test("Metadata.stop() ends proposals that wait for a leader", async () => {
   await clock.settle(refused, { maxMs: 50 });
 });
 
-Deno.test("Metadata.refresh() tells clients to try again if no majority answers", async () => {
+Deno.test("Metadata.refresh() fails with a retriable error if no quorum responds", async () => {
   const raft = { readIndex: () => Promise.reject(new RaftTimeoutError("No leader.")) };
   const metadata = new Metadata({
     machine: new MetadataMachine(),
@@ -35,7 +35,7 @@ Deno.test("Metadata.refresh() tells clients to try again if no majority answers"
   await assert.rejects(metadata.refresh({ timeoutMs: 1 }), UnavailableError);
 });
 
-Deno.test("Metadata.propose() refuses a command that no node could read", async () => {
+Deno.test("Metadata.propose() rejects a command that no node could decode", async () => {
   const machine = new MetadataMachine();
   const proposed: Uint8Array[] = [];
   const metadata = new Metadata({
@@ -51,8 +51,8 @@ Deno.test("Metadata.propose() refuses a command that no node could read", async 
     clock: new SimClock(),
   });
   const grant = (resources: number, letters: number) => {
-    const right = { operation: "read", resource: "topic", isPrefix: false } as const;
-    const add = Array.from({ length: resources }, () => ({ ...right, name: "x".repeat(letters) }));
+    const acl = { operation: "read", resource: "topic", isPrefix: false } as const;
+    const add = Array.from({ length: resources }, () => ({ ...acl, name: "x".repeat(letters) }));
     return metadata.propose({ kind: "alterAcls", user: "u", add, remove: [] }, { timeoutMs: 1 });
   };
   await assert.rejects(grant(1, 70_000), RejectedError);
@@ -62,9 +62,9 @@ Deno.test("Metadata.propose() refuses a command that no node could read", async 
   assert.equal(proposed.length, 1);
 });
 
-Deno.test("Another node can read why a command was refused, whatever a client sent", () => {
-  const refusal = `there is no user ${"x".repeat(65_530)}`;
+Deno.test("Another node can decode a rejection reason, for any client input", () => {
+  const rejection = `there is no user ${"x".repeat(65_530)}`;
   const { decode, encode } = METADATA_RPC.propose.response;
-  const reply = decode(encode({ index: 7, refusal }) as Uint8Array);
-  assert.match(reply!.refusal!, /^there is no user x+$/);
+  const response = decode(encode({ index: 7, rejection }) as Uint8Array);
+  assert.match(response!.rejection!, /^there is no user x+$/);
 });

@@ -140,7 +140,7 @@ export interface FoldedRange extends SegmentInfo {
 }
 
 /** The time by which compaction had removed all values superseded by the tombstones below an offset. */
-export interface TombstoneDate {
+export interface TombstoneTime {
   readonly before: number;
   /** Unix milliseconds, or 0 if unknown. */
   readonly ms: number;
@@ -167,7 +167,7 @@ export interface CompactionInfo {
   /** All tombstones below this offset have been removed. */
   readonly purgedBefore: number;
   /** One entry for each run that left tombstones, in offset order. */
-  readonly tombstones: readonly TombstoneDate[];
+  readonly tombstones: readonly TombstoneTime[];
   /** Number of messages without a key that the last run found. They are retained. */
   readonly keyless: number;
 }

@@ -20,7 +20,7 @@ function threePartitions(): MetadataState {
   return stateAfter([registration(1), registration(2), create]);
 }
 
-/** Seals a segment of a partition with five entries. Node 1 leads the next one. */
+/** Seals a segment of a partition with five messages. Node 1 leads the next one. */
 function seal(partition: string, segment: number, leader: number, fields = {}): Command {
   const expectedNodeEpoch = `r${leader}`;
   return sealing(segment, 5, { partition, expectedNodeEpoch, nextReplicas: [1, 2], ...fields });
@@ -49,12 +49,12 @@ Deno.test("MetadataState.apply() creates and deletes a topic with all its partit
   assert.ok(state.isGone({ partition: "t/2", segment: 1 }));
 });
 
-Deno.test("MetadataState.apply() never uses a segment number twice, whatever happens to partitions", () => {
+Deno.test("MetadataState.apply() never reuses a segment number after partition changes", () => {
   const state = threePartitions();
   apply(state, seal("t/2", 1, 1));
   apply(state, seal("t/2", 2, 1));
   apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
-  // Partition 2 had segment 3, and there is no partition 2 now. When it is added, its numbers are new, too.
+  // Partition 2 had segment 3, and no longer exists. When it is added again, it gets new segment numbers.
   const again = creation([1], { firstSegment: state.firstSegmentOf("t") });
   apply(state, again);
   const add = { kind: "addPartitions" as const, topic: "t", topicEpoch: 4, from: 1 };
@@ -89,7 +89,7 @@ Deno.test("MetadataState counts the partitions that each node leads, also after 
   assert.deepEqual([state.leads.of(1), state.leads.of(2)], [0, 1]);
 });
 
-Deno.test("MetadataState.apply() hides exactly the entries before an offset, and trims the segments below", () => {
+Deno.test("MetadataState.apply() sets the log start offset exactly, and deletes the segments below it", () => {
   const state = threePartitions();
   apply(state, seal("t/1", 1, 2));
   apply(state, seal("t/1", 2, 1));
@@ -106,13 +106,13 @@ Deno.test("MetadataState.apply() hides exactly the entries before an offset, and
   assert.deepEqual(restored, state);
 });
 
-Deno.test("MetadataState.apply() hides nothing of a re-created topic, nor what replaces lost entries", () => {
+Deno.test("MetadataState.apply() deletes no records of a recreated topic, or at the offsets of lost messages", () => {
   const state = threePartitions();
   const hide = { kind: "trimPartition" as const, partition: "t", firstSegment: 1 };
   apply(state, { ...hide, firstOffset: 9 });
   const partition = state.partitions.get("t")!;
   assert.equal(logStartOffsetOf(partition), 9);
-  // Only five of the nine entries have survived.
+  // Only five of the nine messages survived.
   apply(state, { kind: "beginSeal", partition: "t", segment: 1 });
   apply(state, seal("t", 1, 1, { expectedNodeEpoch: null, mayHaveLost: true }));
   assert.equal(logStartOffsetOf(partition), 5);
@@ -122,7 +122,7 @@ Deno.test("MetadataState.apply() hides nothing of a re-created topic, nor what r
   assert.equal(logStartOffsetOf(state.partitions.get("t")!), 0);
 });
 
-Deno.test("PartitionInfo.producersSegment is the last one that knows producers, until it is trimmed", () => {
+Deno.test("PartitionInfo.producersSegment is the last segment with producer state, until it is trimmed", () => {
   const state = threePartitions();
   const partition = state.partitions.get("t")!;
   const known = () => partition.producersSegment;
@@ -131,7 +131,7 @@ Deno.test("PartitionInfo.producersSegment is the last one that knows producers, 
   assert.equal(partition.segments[0]!.timestampMsMax, 99);
   apply(state, seal("t", 2, 1));
   assert.equal(known(), 1);
-  // A client's trim leaves it to the leader, who writes the producers into the open segment first.
+  // A client's trim leaves that segment to the leader, which first copies the producer state to the open segment.
   const trim = { kind: "trimPartition" as const, partition: "t", firstSegment: 3 };
   apply(state, { ...trim, firstOffset: 10 });
   assert.deepEqual([known(), logStartOffsetOf(partition)], [1, 10]);
@@ -141,7 +141,7 @@ Deno.test("PartitionInfo.producersSegment is the last one that knows producers, 
   assert.deepEqual(partition.segments.map(({ number }) => number), [3]);
 });
 
-Deno.test("MetadataMachine.isPermanentlyEnded() knows the partitions of deleted topics", () => {
+Deno.test("MetadataMachine.isPermanentlyEnded() covers the partitions of deleted topics", () => {
   const state = threePartitions();
   apply(state, seal("t/1", 1, 2));
   apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
@@ -155,14 +155,14 @@ Deno.test("MetadataMachine.isPermanentlyEnded() knows the partitions of deleted 
 
 const many = (count: number) => Array(count).fill(on(1));
 
-Deno.test("MetadataState.apply() gives each owner a share of the partitions, also after a restart", () => {
+Deno.test("MetadataState.apply() limits each owner to a fair share of the partitions, also after a restart", () => {
   const all = CLUSTER_PARTITIONS_MAX;
   let state = stateAfter([registration(1), registration(2)]);
   const created = (topic: string, owner: string, count: number) =>
     state.apply(creation([1], { topic, owner, partitions: many(count) }), []);
   assert.deepEqual(created("m1", "mallory", 2 * all / 3), { ok: true });
   const refused = created("m2", "mallory", 1);
-  assert.ok(!refused.ok && /mallory has created/.test(refused.reason));
+  assert.ok(!refused.ok && /owned by mallory/.test(refused.reason));
   assert.ok(!state.topics.has("m2"));
   assert.deepEqual(created("a", "alice", Math.floor(2 * all / 9)), { ok: true });
   const add = {
@@ -180,7 +180,7 @@ Deno.test("MetadataState.apply() gives each owner a share of the partitions, als
   assert.deepEqual(state.apply({ ...add, partitions: [on(1)] }, []), { ok: true });
 });
 
-Deno.test("MetadataState.apply() takes an operator's quota in place of the share, and never exceeds the bound", () => {
+Deno.test("MetadataState.apply() lets a quota override the fair share, but never the cluster limit", () => {
   const state = stateAfter([registration(1), registration(2)]);
   const quota = { ...NO_QUOTA, partitions: CLUSTER_PARTITIONS_MAX };
   const user = { credentials: [], expectedVersion: null, secret: new Uint8Array(1) };

@@ -101,8 +101,9 @@ export class QueueTable {
   }
 
   /**
-   * Returns the reason why a take request can't create this queue automatically, or `null` if it can or the queue exists.
-   * ⛔ O4: a deleted queue stays deleted. Otherwise a running worker would receive all acknowledged messages again.
+   * Returns the reason why a take request can't create this queue automatically, or `null` if it can or the queue
+   * exists. ⛔ O4: a deleted queue stays deleted. Otherwise a running worker would receive all acknowledged messages
+   * again.
    */
   rejectionOf(
     topic: Pick<TopicInfo, "name" | "settings">,

@@ -4,7 +4,7 @@ import { CLUSTER_QUEUES_MAX, QueueTable } from "./queues.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { MetadataState } from "./state.ts";
 
-Deno.test("QueueTable gives each user a share of the cluster's queues, and counts settings as one", () => {
+Deno.test("QueueTable limits each user to a fair share of the cluster's queues, and counts settings as one queue", () => {
   const table = new QueueTable();
   const configure = (owner: string, name: string) =>
     table.apply({
@@ -24,13 +24,13 @@ Deno.test("QueueTable gives each user a share of the cluster's queues, and count
     table.add({ ...queue, id: count + 1, createdMs: 0, owner: "greedy" });
   }
   assert.equal(count, Math.floor(2 * CLUSTER_QUEUES_MAX / 3));
-  assert.match(configure("greedy", "more")!, /13333 of them are those of greedy: delete some/);
+  assert.match(configure("greedy", "more")!, /13333 of them owned by greedy\. Delete unused/);
   assert.equal(configure("next", "more"), null);
   for (const topic of ["0", "1"]) table.deleteAllOf(topic);
   assert.equal(configure("greedy", "again"), null);
 });
 
-/** Creates queues on the topic until the owner is refused. Returns their number. */
+/** Creates queues on the topic until one is rejected. Returns the number created. */
 function fill(state: MetadataState, { owner, topic }: { owner: string; topic: string }): number {
   for (let count = 0;; count++) {
     const outcome = state.apply({
@@ -56,7 +56,7 @@ function withTopic(partitions: number): MetadataState {
   return state;
 }
 
-Deno.test("QueueTable gives each user a share of a topic's queues", () => {
+Deno.test("QueueTable limits each user to a fair share of a topic's queues", () => {
   const state = withTopic(1);
   const counts = ["a", "b", "c"].map((owner) => fill(state, { owner, topic: "t" }));
   assert.deepEqual(counts, [33, 11, 4]);

@@ -26,7 +26,7 @@ function setUp() {
   return { reassign, state, topic };
 }
 
-Deno.test("reassignTopic changes the target, and no segment's replica set", () => {
+Deno.test("reassignTopic changes the target assignment, but no segment's replica set", () => {
   const { reassign, state, topic } = setUp();
   assert.ok(reassign({ assignments: [{ index: 0, nodes: [3, 2, 1] }] }));
   for (const each of [topic, decodeSnapshot(encodeSnapshot(state)).topics.get("t")!]) {
@@ -39,7 +39,7 @@ Deno.test("reassignTopic changes the target, and no segment's replica set", () =
   }
 });
 
-Deno.test("reassignTopic is refused when it is repeated after a later one", () => {
+Deno.test("reassignTopic is rejected if it is retried after a later reassignment", () => {
   const { reassign, topic } = setUp();
   const lowering = { expectedReassignments: 0, replicationFactor: 2 };
   assert.ok(reassign(lowering) && reassign({ replicationFactor: 3 }));
@@ -47,7 +47,7 @@ Deno.test("reassignTopic is refused when it is repeated after a later one", () =
   assert.equal(topic.replicationFactor, 3);
 });
 
-Deno.test("reassignTopic changes nothing if a part of it is impossible", () => {
+Deno.test("reassignTopic changes nothing if any part of it is invalid", () => {
   const { reassign, state } = setUp();
   const before = encodeSnapshot(state);
   const good = { index: 0, nodes: [1, 2, 3] };

@@ -12,15 +12,15 @@ import type {
   CompactionInfo,
   PartitionInfo,
   SegmentInfo,
-  TombstoneDate,
+  TombstoneTime,
   TopicInfo,
 } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 import { isLossy } from "./stored.ts";
 import { isCompacted } from "./topic_settings.ts";
 
-/** Maximum number of {@link TombstoneDate} entries per partition. */
-export const TOMBSTONE_DATES_MAX = 32;
+/** Maximum number of {@link TombstoneTime} entries per partition. */
+export const TOMBSTONE_TIMES_MAX = 32;
 
 /** The initial compaction state of a partition. */
 export const NEVER_COMPACTED: CompactionInfo = {
@@ -77,9 +77,9 @@ function begin(partition: PartitionInfo, command: CommandOf<"beginRewrite">): st
   const { generation, node, nodeEpoch, segment } = command;
   const { generation: last, rewrite } = partition.compaction;
   // ⛔ Only a duplicate command gets the same generation. Otherwise two nodes could write different logs with one name.
-  const isRepeated = generation === last && rewrite?.nodeEpoch === nodeEpoch &&
+  const isRetry = generation === last && rewrite?.nodeEpoch === nodeEpoch &&
     rewrite.segment === segment;
-  if (generation !== last + 1 && !isRepeated) return takenOver(partition);
+  if (generation !== last + 1 && !isRetry) return supersededReason(partition);
   partition.compaction = {
     ...partition.compaction,
     generation,
@@ -97,7 +97,7 @@ function replace(
   const { generation, replicas } = command;
   // ⛔ If the rewrite is superseded, nodes may already have deleted the new log.
   if (compaction.rewrite === null || generation !== compaction.generation) {
-    return takenOver(partition);
+    return supersededReason(partition);
   }
   const at = segments.findIndex(({ number }) => number === compaction.rewrite!.segment);
   const old = at < 0 ? [] : segments.slice(at, at + command.segments.length);
@@ -171,7 +171,7 @@ function replace(
 
 function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): string | null {
   const { compaction } = partition;
-  if (command.generation !== compaction.generation) return takenOver(partition);
+  if (command.generation !== compaction.generation) return supersededReason(partition);
   if (compaction.rewrite === null) return null; // duplicate
   partition.compaction = { ...compaction, rewrite: null };
   if (command.result === null) return null;
@@ -180,7 +180,7 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
   if (hasTombstones && cleanedBefore > compaction.cleanedBefore) {
     tombstones.push({ before: cleanedBefore, ms });
   }
-  if (tombstones.length > TOMBSTONE_DATES_MAX) tombstones.splice(nearestToNext(tombstones), 1);
+  if (tombstones.length > TOMBSTONE_TIMES_MAX) tombstones.splice(nearestToNext(tombstones), 1);
   partition.compaction = {
     ...partition.compaction,
     cleanedBefore: Math.max(cleanedBefore, compaction.cleanedBefore),
@@ -193,11 +193,11 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
 }
 
 /** Selects the entry to drop. ⛔ Its tombstones inherit the next entry's time, so they never expire early. */
-function nearestToNext(dates: readonly TombstoneDate[]): number {
+function nearestToNext(dates: readonly TombstoneTime[]): number {
   const distances = dates.slice(1).map(({ ms }, i) => ms - dates[i]!.ms);
   return distances.indexOf(Math.min(...distances));
 }
 
-function takenOver({ name }: PartitionInfo): string {
+function supersededReason({ name }: PartitionInfo): string {
   return `compaction of ${name} was superseded by another run`;
 }

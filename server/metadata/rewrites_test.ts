@@ -7,7 +7,7 @@ import {
   stateAfter,
 } from "../../tests/helpers/metadata/mod.ts";
 import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
-import { TOMBSTONE_DATES_MAX } from "./rewrites.ts";
+import { TOMBSTONE_TIMES_MAX } from "./rewrites.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { isLossy } from "./stored.ts";
 
@@ -17,7 +17,7 @@ function begin(generation: number, nodeEpoch = "r1", segment = 1): Command {
   return { kind: "beginRewrite", ...NAMES, generation, segment, node: 1, nodeEpoch };
 }
 
-/** Of segments 1 and 2. */
+/** Returns a command that replaces segments 1 and 2. */
 function swap(fields: Partial<CommandOf<"replaceSegments">> = {}): Command {
   return {
     kind: "replaceSegments",
@@ -39,7 +39,7 @@ function trim(firstSegment: number): Command {
   return { kind: "trimPartition", partition: "t", firstSegment, firstOffset: 0 };
 }
 
-/** Three sealed segments of ten offsets, and a rewrite of the first. `second`: of its seal. */
+/** Three sealed segments of ten offsets, and a rewrite of the first. `second` overrides the second seal. */
 function setUp(second: Partial<CommandOf<"sealSegment">> = {}) {
   const seal = { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] };
   const state = stateAfter([
@@ -60,7 +60,7 @@ function setUp(second: Partial<CommandOf<"sealSegment">> = {}) {
   return { apply, gone, partition: state.partitions.get("t")!, state };
 }
 
-Deno.test("replaceSegments doesn't take the end of a restore for a loss, nor a loss for that", () => {
+Deno.test("replaceSegments distinguishes the end of a restore from data loss", () => {
   for (const hasLoss of [false, true]) {
     const { apply, partition } = setUp({ mayHaveLost: hasLoss });
     Object.assign(partition.segments[0]!, { mayHaveLost: true, isTruncatedByRestore: true });
@@ -71,7 +71,7 @@ Deno.test("replaceSegments doesn't take the end of a restore for a loss, nor a l
   }
 });
 
-Deno.test("replaceSegments joins segments under the lowest number, once", () => {
+Deno.test("replaceSegments merges segments under the lowest number, once", () => {
   const { apply, gone, partition } = setUp({ mayHaveLost: true, sealedMs: 9 });
   assert.equal(gone(), "00000");
   assert.deepEqual([apply(swap()), apply(swap())], ["done", "done"]);
@@ -85,55 +85,55 @@ Deno.test("replaceSegments joins segments under the lowest number, once", () => 
   assert.equal(gone(), "11000");
 });
 
-Deno.test("beginRewrite gives a generation to one node, and ends the rewrite before it", () => {
+Deno.test("beginRewrite assigns a generation to one node, and cancels the previous rewrite", () => {
   const { apply, gone } = setUp();
   assert.equal(apply(begin(1)), "done");
-  assert.match(apply(begin(1, "r2")), /taken over/);
-  assert.match(apply(begin(1, "r1", 2)), /taken over/);
+  assert.match(apply(begin(1, "r2")), /superseded/);
+  assert.match(apply(begin(1, "r1", 2)), /superseded/);
   assert.equal(apply(begin(2, "r2")), "done");
   assert.equal(gone(), "00010");
-  assert.match(apply(swap()), /taken over/);
+  assert.match(apply(swap()), /superseded/);
   assert.equal(apply({ kind: "endCompaction", ...NAMES, generation: 2, result: null }), "done");
   assert.equal(gone(), "00011");
-  assert.match(apply(swap({ generation: 2 })), /taken over/);
+  assert.match(apply(swap({ generation: 2 })), /superseded/);
 });
 
-Deno.test("replaceSegments is refused with too few copies, other segments, or another topic", () => {
+Deno.test("replaceSegments is rejected with too few copies, different segments, or a different topic", () => {
   const { apply } = setUp();
-  assert.match(apply(swap({ replicas: [1, 9] })), /only 1 of the nodes/);
+  assert.match(apply(swap({ replicas: [1, 9] })), /too few replicas \(1\)/);
   assert.match(apply(swap({ count: 19 })), /19 offsets/);
   assert.match(apply(swap({ topicEpoch: 2 })), /was deleted/);
   assert.match(
     apply(swap({ segments: [{ number: 1, generation: 5 }], count: 10 })),
-    /have changed/,
+    /modified concurrently/,
   );
   apply(trim(2));
-  assert.match(apply(swap()), /have changed/);
+  assert.match(apply(swap()), /modified concurrently/);
   const other = setUp();
   const before = { "cleanup.policy": "compact" };
   other.apply({ kind: "changeSettings", topic: "t", topicEpoch: 1, settings: {}, before });
   assert.match(other.apply(swap()), /no longer compacted/);
 });
 
-Deno.test("replaceSegments takes the producers' segment only when they are carried over", () => {
+Deno.test("replaceSegments replaces the segment with producer state only after that state is carried over", () => {
   const { apply, partition } = setUp({ hasProducers: true, abortedFrom: 3 });
-  assert.match(apply(swap()), /only segment 2 knows/);
+  assert.match(apply(swap()), /segment 2 has the only copy of the producer state/);
   assert.equal(apply(swap({ carriedOver: 2 })), "done");
   assert.deepEqual([partition.producersSegment, partition.aborted], [null, []]);
 });
 
-Deno.test("A repair or a trim from before a swap doesn't harm the new log", () => {
+Deno.test("A repair or trim that predates a replacement doesn't affect the compacted segment", () => {
   const { apply, partition, state } = setUp();
   const repair = repairing(state, "addReplica", { node: 4 });
   apply(swap());
-  assert.match(apply(repair), /have changed/);
+  assert.match(apply(repair), /modified concurrently/);
   apply(trim(2));
   assert.equal(partition.segments[0]!.baseOffset, 0);
   apply(trim(3));
   assert.equal(partition.segments[0]!.baseOffset, 20);
 });
 
-Deno.test("endCompaction keeps few dates of tombstones, and none gets an earlier one", () => {
+Deno.test("endCompaction bounds the tombstone timestamps, and never moves one earlier", () => {
   const { apply, partition } = setUp();
   const end = (run: number, purgedBefore: number) => {
     const result = { cleanedBefore: run, readBefore: run, hasTombstones: true, keyless: 0 };
@@ -147,18 +147,18 @@ Deno.test("endCompaction keeps few dates of tombstones, and none gets an earlier
   };
   for (let run = 1; run <= 100; run++) end(run, 0);
   const { tombstones } = partition.compaction;
-  assert.equal(tombstones.length, TOMBSTONE_DATES_MAX);
+  assert.equal(tombstones.length, TOMBSTONE_TIMES_MAX);
   assert.ok(tombstones.every(({ before, ms }) => ms === 100 * before));
   assert.equal(tombstones.at(-1)!.before, 100);
   end(101, 100);
   assert.deepEqual(partition.compaction.tombstones, [{ before: 101, ms: 10_100 }]);
 });
 
-Deno.test("replaceSegments records the new log's object, unless the backup has moved meanwhile", () => {
+Deno.test("replaceSegments records the compacted segment's object, unless the backup has moved", () => {
   const { apply, partition, state } = setUp();
   const sha256 = "ab".repeat(32);
   state.backup = { ...state.backup, suffix: ".2" };
-  assert.match(apply(swap({ object: { folder: "a", sha256 } })), /has moved to a new folder/);
+  assert.match(apply(swap({ object: { folder: "a", sha256 } })), /has moved to a new prefix/);
   assert.equal(apply(swap({ object: { folder: "a.2", sha256 } })), "done");
   assert.deepEqual([partition.segments[0]!.stored, partition.segments[0]!.sha256], ["a.2", sha256]);
 });

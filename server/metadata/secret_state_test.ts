@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { decodeSnapshot, encodeSnapshot, MetadataState } from "./mod.ts";
 
-Deno.test("A rotation counts only if it is for exactly the members, and once for each generation", () => {
+Deno.test("A rotation applies only if it lists exactly the members, and only once per generation", () => {
   const state = new MetadataState();
   const addresses = { raftHost: "h", raftPort: 1, clientHost: "h", clientPort: 2, nodeEpoch: "e" };
   for (const id of [1, 2, 3]) {

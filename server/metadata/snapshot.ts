@@ -26,13 +26,13 @@ import {
   u64,
 } from "../../world/mod.ts";
 import {
+  acls,
   credentials,
   durability,
   nodeIds,
   nodeInfo,
   quota,
   readFormat,
-  rights,
   topicSettings,
 } from "./command.ts";
 import { segmentSize } from "./folded_fields.ts";
@@ -140,7 +140,7 @@ const USERS = struct({
   lastVersion: u64,
   secret: bytes,
   users: list(struct<UserInfo>({ name: string, version: u64, credentials, quota })),
-  rights: list(struct({ name: string, rights })),
+  acls: list(struct({ name: string, acls })),
 });
 
 const QUEUES = struct({
@@ -228,7 +228,7 @@ function encodeHead(state: MetadataState): ByteWriter {
     lastVersion,
     secret,
     users: [...byName.values()],
-    rights: [...state.users.rights].map(([name, rights]) => ({ name, rights })),
+    acls: [...state.users.acls].map(([name, acls]) => ({ name, acls })),
   });
   const { byId, lastId, settings } = state.queues;
   QUEUES.write(writer, {
@@ -288,7 +288,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
  */
 function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
-  writer.u32(placeIn(epochs, segment.leaderNodeEpoch));
+  writer.u32(indexIn(epochs, segment.leaderNodeEpoch));
   nodeIds.write(writer, segment.replicas);
   writer.u8(stateByte(segment)).u64(segment.count ?? 0).u64(segment.length ?? 0);
   writer.u64(segment.bytes ?? 0).u8(
@@ -296,7 +296,7 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   );
   writer.u64(segment.sealedMs).u32(segment.replicaChanges);
   timestamp.write(writer, segment.timestampMsMax);
-  writer.u32(segment.stored === null ? 0 : 1 + placeIn(epochs, segment.stored));
+  writer.u32(segment.stored === null ? 0 : 1 + indexIn(epochs, segment.stored));
   writer.bool(segment.sha256 !== null);
   if (segment.sha256 !== null) sha256Field.write(writer, segment.sha256);
   writer.bool(segment.stateBytes !== undefined);
@@ -326,10 +326,10 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   for (const id of head.declaredLost) state.declaredLost.add(id);
   for (const incarnation of head.removed) state.removed.add(incarnation);
   for (const { node, settings } of head.nodeSettings) state.nodeSettings.set(node, settings);
-  const { lastVersion, rights, secret, users } = USERS.read(reader);
+  const { lastVersion, acls, secret, users } = USERS.read(reader);
   Object.assign(state.users, { lastVersion, secret });
   for (const user of users) state.users.byName.set(user.name, user);
-  for (const { name, rights: ofName } of rights) state.users.rights.set(name, ofName);
+  for (const { name, acls: ofName } of acls) state.users.acls.set(name, ofName);
   const { deleted, lastId, queues, settings } = QUEUES.read(reader);
   for (const queue of deleted) state.queues.deleted.add(queue);
   state.queues.lastId = lastId;
@@ -446,7 +446,7 @@ function readSegment(
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;
 }
 
-function placeIn(epochs: Epochs, epoch: string): number {
+function indexIn(epochs: Epochs, epoch: string): number {
   if (!epochs.has(epoch)) epochs.set(epoch, epochs.size);
   return epochs.get(epoch)!;
 }

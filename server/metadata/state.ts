@@ -363,8 +363,8 @@ export class MetadataState {
     segment.mayHaveLost = command.mayHaveLost;
     segment.sealedMs = command.sealedMs;
     segment.timestampMsMax = command.timestampMsMax;
-    if (command.hasProducers) noteProducers(partition, command, segment.baseOffset);
-    const isDropped = command.hasQueues && noteQueues(partition, command);
+    if (command.hasProducers) recordProducers(partition, command, segment.baseOffset);
+    const isDropped = command.hasQueues && recordQueues(partition, command);
     // The seal may have lost messages below `deleteRecordsOffset`. New messages at those offsets must be readable.
     const baseOffset = segment.baseOffset + command.count;
     partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
@@ -397,13 +397,13 @@ export class MetadataState {
     }
     this.deleted.delete(topic.name);
     this.deleted.set(topic.name, last + 1);
-    this.#forgetOldest();
+    this.#evictOldest();
     changes.push({ kind: "gone", partition: topic.partitions.length === 1 ? topic.name : null });
     return null;
   }
 
   /** Evicts the oldest deleted topics. Otherwise temporary topics with unique names would accumulate forever. */
-  #forgetOldest(): void {
+  #evictOldest(): void {
     for (const [name, next] of this.deleted) {
       if (this.deleted.size <= DELETED_NAMES_MAX) return;
       // ⛔ Evicting this entry would make all new topics start near the segment number limit.
@@ -421,9 +421,9 @@ export class MetadataState {
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
     const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
     if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
-    // ⛔ A client's request must not delete the producer state, or a retried batch would be stored twice. The same applies
-    // to queue state. The leader's own command (`firstOffset` 0) may delete both, because the leader first copies them
-    // to the open segment.
+    // ⛔ A client's request must not delete the producer state, or a retried batch would be stored twice. The same
+    // applies to queue state. The leader's own command (`firstOffset` 0) may delete both, because the leader first
+    // copies them to the open segment.
     const { producersSegment, queuesSegment } = partition;
     const known = firstOffset > 0
       ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
@@ -484,9 +484,9 @@ export class MetadataState {
   }
 
   /**
-   * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or deleted with its topic.
-   * Once true, the result stays true, because segment numbers are not reused. False for future segments.
-   * ⛔ F2: false for every number in a folded range, because only the manifest lists the logs of the range.
+   * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or deleted with its
+   * topic. Once true, the result stays true, because segment numbers are not reused. False for future segments. ⛔ F2:
+   * false for every number in a folded range, because only the manifest lists the logs of the range.
    */
   isGone(
     { generation = 0, partition: name, segment }: {
@@ -607,7 +607,7 @@ export class MetadataState {
 }
 
 /** Records the seal of a segment with producer state. Other segments don't affect transaction state. */
-function noteProducers(
+function recordProducers(
   partition: PartitionInfo,
   seal: CommandOf<"sealSegment">,
   baseOffset: number,
@@ -624,7 +624,7 @@ function noteProducers(
 }
 
 /** Records the seal of a segment with queue state, and drops superseded empty segments. Returns whether it did. */
-function noteQueues(
+function recordQueues(
   partition: PartitionInfo,
   { listsFrom, segment }: CommandOf<"sealSegment">,
 ): boolean {
@@ -667,8 +667,8 @@ export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retentio
 }
 
 /**
- * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments. ⛔ It is retained if it
- * records possible data loss, or if the next leader must read producer or queue state from it.
+ * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments. ⛔ It is retained if
+ * it records possible data loss, or if the next leader must read producer or queue state from it.
  */
 function isUnneeded(partition: PartitionInfo, segment: SegmentInfo): boolean {
   return segment.count === 0 && !segment.mayHaveLost &&

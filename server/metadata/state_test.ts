@@ -79,7 +79,7 @@ Deno.test("MetadataState.apply() seals only once, and ignores an outdated seal",
   assert.deepEqual(encodeSnapshot(state), before);
 });
 
-Deno.test("MetadataState.apply() lets a recovery seal only after beginSeal, and then only a recovery", () => {
+Deno.test("MetadataState.apply() accepts a recovery's seal only after beginSeal, and then no other seal", () => {
   const state = new MetadataState();
   applyAll(state, [...nodes, create]);
   const recovery = seal(1, 7, { by: null, next: 3 });
@@ -92,7 +92,7 @@ Deno.test("MetadataState.apply() lets a recovery seal only after beginSeal, and 
   assert.equal(state.partitions.get("logs")!.segments[0]!.count, 7);
 });
 
-Deno.test("MetadataState.apply() lets a restarted node lead only segments that no other node holds", () => {
+Deno.test("MetadataState.apply() lets a restarted node resume leadership only of unreplicated segments", () => {
   const state = new MetadataState();
   const shared: Command = {
     ...create,
@@ -126,7 +126,7 @@ Deno.test("MetadataState.apply() changes only the replica sets of sealed segment
   assert.deepEqual(state.partitions.get("logs")!.segments[0]!.replicas, [3]);
 });
 
-Deno.test("MetadataState.apply() refuses a repair if the replica set has changed since, even back to the same nodes", () => {
+Deno.test("MetadataState.apply() rejects a repair if the replica set has changed, even back to the same nodes", () => {
   const state = new MetadataState();
   applyAll(state, [...nodes, create, seal(1, 10, { by: "epoch-2", next: 3 })]);
   const repair = (
@@ -148,7 +148,7 @@ Deno.test("MetadataState.apply() refuses a repair if the replica set has changed
   assert.ok(repair("dropReplica", 2, restored.replicaChanges));
 });
 
-Deno.test("MetadataState.apply() removes a node only when it is drained and holds nothing", () => {
+Deno.test("MetadataState.apply() removes a node only when it is drained and has no replicas", () => {
   const state = new MetadataState();
   applyAll(state, [...nodes, create]);
   const remove: Command = { kind: "removeNode", id: 2 };
@@ -168,7 +168,7 @@ Deno.test("MetadataState.apply() removes a node only when it is drained and hold
   assert.deepEqual(state.apply({ ...nodes[1], incarnation: "new" } as Command, []), { ok: true });
 });
 
-Deno.test("MetadataState.apply() keeps a node as given up until it is removed, also in snapshots", () => {
+Deno.test("MetadataState.apply() keeps a node declared lost until it is removed, also in snapshots", () => {
   const state = new MetadataState();
   applyAll(state, nodes);
   assert.deepEqual(state.apply({ kind: "declareNodeLost", id: 2 }, []), { ok: true });
@@ -187,7 +187,7 @@ Deno.test("MetadataState.apply() does not drain the last node", () => {
   assert.equal(state.apply({ kind: "drainNode", id: 1 }, []).ok, false);
 });
 
-Deno.test("MetadataState.apply() refuses a leader outside of the replica set", () => {
+Deno.test("MetadataState.apply() rejects a leader outside the replica set", () => {
   const state = new MetadataState();
   assert.equal(
     state.apply({ ...create, partitions: [{ leader: 2, replicas: [1] }] }, []).ok,
@@ -199,11 +199,14 @@ Deno.test("MetadataState.apply() refuses a leader outside of the replica set", (
   assert.equal(state.partitions.get("logs")!.segments.length, 1);
 });
 
-Deno.test("MetadataState.apply() refuses a known node id with another disk", () => {
+Deno.test("MetadataState.apply() rejects a known node id with a different disk", () => {
   const state = new MetadataState();
   assert.deepEqual(state.apply(registration(4), []), { ok: true });
   const wiped = state.apply(registration(4, { incarnation: "b" }), []);
-  assert.match(wiped.ok ? "" : wiped.reason, /node id 4 belongs to another data directory/);
+  assert.match(
+    wiped.ok ? "" : wiped.reason,
+    /node id 4 is registered with a different data directory/,
+  );
   const moved = state.apply(registration(4, { raftPort: 9 }), []);
   assert.deepEqual(moved, { ok: true });
   assert.equal(state.nodes.get(4)!.raftPort, 9);
@@ -339,7 +342,7 @@ Deno.test("decodeCommand() returns what encodeCommand() wrote", () => {
   }));
 });
 
-Deno.test("decodeCommand() throws only MalformedError, for any bytes", () => {
+Deno.test("decodeCommand() throws only MalformedError, for any input", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     try {
       decodeCommand(bytes);
@@ -349,7 +352,7 @@ Deno.test("decodeCommand() throws only MalformedError, for any bytes", () => {
   }));
 });
 
-Deno.test("decodeSnapshot() returns an equal state, which handles further commands the same", () => {
+Deno.test("decodeSnapshot() returns an equal state, which applies later commands identically", () => {
   const names = ["a", "b"];
   const step = fc.record({
     partition: fc.constantFrom(...names),
@@ -402,7 +405,7 @@ Deno.test("decodeSnapshot() returns an equal state, which handles further comman
   }));
 });
 
-Deno.test("MetadataState.apply() deletes only the topic that was meant, and never reuses its segment numbers", () => {
+Deno.test("MetadataState.apply() deletes only the intended topic, and never reuses its segment numbers", () => {
   const state = new MetadataState();
   applyAll(state, [...nodes, create, seal(1, 7, { by: "epoch-2", next: 2 })]);
   const changes: Change[] = [];
@@ -424,7 +427,7 @@ Deno.test("MetadataState.apply() deletes only the topic that was meant, and neve
   assert.ok(!state.isGone({ partition: "logs", segment: 3 }));
 });
 
-Deno.test("MetadataState.apply() trims whole sealed segments, and moves cursors to the first remaining one", () => {
+Deno.test("MetadataState.apply() trims complete sealed segments, and moves cursors to the first remaining one", () => {
   const state = new MetadataState();
   applyAll(state, [...nodes, create]);
   // The cursor stays at 3.
@@ -454,10 +457,10 @@ Deno.test("MetadataState.apply() trims whole sealed segments, and moves cursors 
   assert.equal(segmentAt(partition, 10).number, 3);
   assert.ok(state.isGone({ partition: "logs", segment: 2 }));
   assert.ok(!state.isGone({ partition: "logs", segment: 3 }));
-  // The open segment always stays.
+  // The open segment is always retained.
   assert.deepEqual(state.apply({ ...trim, firstSegment: 99 }, []), { ok: true });
   assert.deepEqual(partition.segments.map(({ number }) => number), [4]);
-  // A seal that was proposed before the trim has an old cursor.
+  // A seal that was proposed before the trim has a stale cursor.
   const late = seal(4, 1, { by: "epoch-2", next: 2 }) as Extract<Command, { cursor: number }>;
   applyAll(state, [{ ...late, cursor: 3 }]);
   assert.equal(partition.cursor, 15);
@@ -479,10 +482,10 @@ Deno.test("MetadataState.apply() changes the settings of the named topic only", 
   assert.deepEqual(state.topics.get("logs")!.settings, settings);
 });
 
-// 1. Client A shortens the retention. The reply is lost, so the node sends the command again.
-// 2. Client B makes it longer, and is told that this is done.
-// 3. The second command of A arrives. If it counted, messages would be deleted that B wanted to keep.
-Deno.test("MetadataState.apply() changes settings once, although a command comes twice", () => {
+// 1. Client A shortens the retention. The response is lost, so the node retries the command.
+// 2. Client B lengthens the retention, and gets a success response.
+// 3. A's retry arrives. If it were applied, messages that B intended to retain would be deleted.
+Deno.test("MetadataState.apply() changes settings only once for a duplicate command", () => {
   const state = stateAfter([registration(1), creation([1], { topic: "logs" })]);
   const settings = () => state.topics.get("logs")!.settings;
   const change = (ms: string, a: string): Command => ({
@@ -507,7 +510,7 @@ function makeAndDelete(state: MetadataState, topic: string): void {
   state.apply({ kind: "deleteTopic", topic, topicEpoch: firstSegment }, []);
 }
 
-Deno.test("MetadataState.apply() forgets old deleted topics, and never reuses a segment number", () => {
+Deno.test("MetadataState.apply() evicts old deleted topics, and never reuses a segment number", () => {
   const state = new MetadataState();
   for (let time = 0; time < 3; time++) makeAndDelete(state, "logs");
   assert.equal(state.firstSegmentOf("logs"), 4);
@@ -521,7 +524,7 @@ Deno.test("MetadataState.apply() forgets old deleted topics, and never reuses a 
   }
 });
 
-Deno.test("MetadataMachine.isPermanentlyEnded() includes segments of forgotten topics", () => {
+Deno.test("MetadataMachine.isPermanentlyEnded() includes segments of evicted deleted topics", () => {
   const state = new MetadataState();
   for (let job = 0; job <= DELETED_NAMES_MAX; job++) makeAndDelete(state, `job ${job}`);
   const machine = new MetadataMachine();
@@ -534,11 +537,11 @@ Deno.test("MetadataMachine.isPermanentlyEnded() includes segments of forgotten t
   assert.ok(machine.isPermanentlyEnded({ partition: "job 0", segment: 1 }));
   assert.ok(
     !machine.isPermanentlyEnded({ partition: "job 0", segment: 2 }),
-    "the topic may be created again",
+    "the topic may be recreated",
   );
 });
 
-Deno.test("decodeCommand() refuses to raise the format to one that this program doesn't know", () => {
+Deno.test("decodeCommand() rejects an upgrade to an unsupported metadata version", () => {
   const raise: Command = { kind: "raiseFormat", format: METADATA_FORMAT + 1 };
   assert.throws(() => decodeCommand(encodeCommand(raise, METADATA_FORMAT)), /upgrade this node/);
 });
@@ -549,10 +552,10 @@ Deno.test("MetadataState.apply() seals no segment whose successor would have no 
   assert.ok(state.apply({ ...creation([1]), firstSegment: last }, []).ok);
   assert.ok(state.apply(sealing(last, 10), []).ok);
   const outcome = state.apply(sealing(last + 1, 10), []);
-  assert.match(outcome.ok ? "" : outcome.reason, /has the last segment number/);
+  assert.match(outcome.ok ? "" : outcome.reason, /has the maximum segment number/);
 });
 
-Deno.test("A deleted topic that has used most segment numbers doesn't take those of other topics", () => {
+Deno.test("A deleted topic that used most segment numbers doesn't reduce those available to other topics", () => {
   const state = new MetadataState();
   state.deleted.set("busy", 2_000_000_001);
   for (let job = 0; job <= DELETED_NAMES_MAX; job++) makeAndDelete(state, `job ${job}`);

@@ -18,7 +18,7 @@ function release(folder = "a", generation = 0): Command {
   return { kind: "offloadSegments", folder, segments: logs(generation) };
 }
 
-/** Four sealed segments of ten offsets. `seals`: what differs in each. */
+/** Four sealed segments of ten offsets. `seals` overrides fields of each seal. */
 function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
   const seal = { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] };
   const state = stateAfter([
@@ -27,7 +27,7 @@ function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
     ...[1, 2, 3, 4].map((number) => sealing(number, 10, { ...seal, ...seals[number - 1] })),
   ]);
   const { segments } = state.partitions.get("t")!;
-  /** Returns the numbers of the released segments. */
+  /** Returns the numbers of the offloaded segments. */
   const apply = (...commands: Command[]) => {
     for (const command of commands) state.apply(decodeCommand(encodeCommand(command)), []);
     assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).partitions, state.partitions);
@@ -36,7 +36,7 @@ function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
   return { apply, stored: () => segments.map(({ stored }) => stored) };
 }
 
-Deno.test("offloadSegments empties only what is stored in that folder, also the last sealed segment", () => {
+Deno.test("offloadSegments offloads only segments uploaded to that folder, including the last sealed one", () => {
   const { apply, stored } = setUp();
   assert.deepEqual(apply(release()), []);
   assert.deepEqual(apply(store("a", 1), release()), []);
@@ -48,7 +48,7 @@ Deno.test("offloadSegments empties only what is stored in that folder, also the 
   assert.deepEqual(stored(), ["a", "a", "a", "a", null]);
 });
 
-Deno.test("offloadSegments keeps the producers, open transactions and the queues on the disks", () => {
+Deno.test("offloadSegments retains segments with producer state, open transactions or queue state locally", () => {
   const releasedWith = (seal: Partial<CommandOf<"sealSegment">>) =>
     setUp([{}, seal]).apply(store(), release());
   assert.deepEqual(releasedWith({ hasProducers: true }), [1, 3, 4]);
@@ -57,21 +57,21 @@ Deno.test("offloadSegments keeps the producers, open transactions and the queues
   assert.deepEqual(releasedWith({ hasProducers: true, firstUnstableOffset: 9 }), []);
 });
 
-Deno.test("offloadSegments does nothing after the local retention or the backup has ended", () => {
+Deno.test("offloadSegments does nothing after local retention or the backup is disabled", () => {
   for (const settings of [{}, { ...SETTINGS, "remote.storage.enable": "false" }]) {
     const change = { topic: "t", topicEpoch: 1, before: SETTINGS, settings };
     assert.deepEqual(setUp().apply(store(), { kind: "changeSettings", ...change }, release()), []);
   }
 });
 
-Deno.test("offloadSegments ends a repair that began before it", () => {
+Deno.test("offloadSegments invalidates a repair that started before it", () => {
   const { apply } = setUp();
   const copy = { kind: "addReplica", partition: "t", segment: 1, node: 1 } as const;
   assert.deepEqual(apply(store(), release(), { ...copy, expectedChanges: 0 }), [1, 2, 3, 4]);
   assert.deepEqual(apply({ ...copy, expectedChanges: 1 }), [2, 3, 4]);
 });
 
-Deno.test("a log of compaction is not stored, whatever the segments before it were", () => {
+Deno.test("A compacted segment doesn't inherit the uploaded state of its source segments", () => {
   const { apply, stored } = setUp();
   const names = { partition: "t", topicEpoch: 1, generation: 1 };
   apply(store(), release(), {
@@ -97,7 +97,7 @@ Deno.test("a log of compaction is not stored, whatever the segments before it we
   assert.deepEqual(apply(store("a", 1), release("a", 1)), [1, 3, 4]);
 });
 
-Deno.test("storeSegments needs a digest, and neither a copy nor a release can have another one", () => {
+Deno.test("storeSegments requires a digest, and copies and offloads must match it", () => {
   const { apply, stored } = setUp(), other = logs(0, "cd".repeat(32));
   apply({ kind: "storeSegments", folder: "a", segments: logs(0, null) });
   assert.equal(stored()[0], null);

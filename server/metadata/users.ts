@@ -43,7 +43,7 @@ export type UserCommand = CommandOf<"putUser" | "removeUser" | "alterAcls">;
 export class UserTable {
   readonly byName: Map<string, UserInfo> = new Map();
   /** ACLs by principal name. Principals without ACLs have no entry. */
-  readonly rights: Map<string, readonly AclBinding[]> = new Map();
+  readonly acls: Map<string, readonly AclBinding[]> = new Map();
   /** The most recently assigned {@link UserInfo.version}. */
   lastVersion = 0;
   /** Private to the nodes. They derive a consistent fake salt from it for unknown users. */
@@ -51,7 +51,7 @@ export class UserTable {
 
   /** Total number of ACLs. */
   get aclCount(): number {
-    return this.rights.values().reduce((sum, { length }) => sum + length, 0);
+    return this.acls.values().reduce((sum, { length }) => sum + length, 0);
   }
 
   apply(command: UserCommand, changes: Change[]): string | null {
@@ -95,7 +95,7 @@ export class UserTable {
         `to allow anonymous access, grant ACLs to ${ANONYMOUS}`;
     }
     this.byName.delete(name);
-    this.rights.delete(name);
+    this.acls.delete(name);
     return null;
   }
 
@@ -104,16 +104,16 @@ export class UserTable {
     if (!add.every(isPossible)) {
       return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }
-    const before = this.rights.get(user) ?? [];
-    const rights = new Map(before.map((right) => [keyOf(right), right]));
-    for (const right of remove) rights.delete(keyOf(right));
-    for (const right of add) rights.set(keyOf(right), right);
-    const count = this.aclCount + rights.size - before.length;
-    if (count > ACLS_MAX && rights.size > before.length) {
+    const before = this.acls.get(user) ?? [];
+    const acls = new Map(before.map((acl) => [keyOf(acl), acl]));
+    for (const acl of remove) acls.delete(keyOf(acl));
+    for (const acl of add) acls.set(keyOf(acl), acl);
+    const count = this.aclCount + acls.size - before.length;
+    if (count > ACLS_MAX && acls.size > before.length) {
       return `the limit of ${ACLS_MAX} ACLs is reached: use prefixed ACLs, such as logs*`;
     }
-    if (rights.size > 0) this.rights.set(user, [...rights.values()]);
-    else this.rights.delete(user);
+    if (acls.size > 0) this.acls.set(user, [...acls.values()]);
+    else this.acls.delete(user);
     return null;
   }
 }

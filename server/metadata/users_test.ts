@@ -27,7 +27,7 @@ function putting(name: string, fields: Partial<CommandOf<"putUser">> = {}): Comm
   return { kind: "putUser", name, secret: Uint8Array.of(7), ...nothing, ...fields };
 }
 
-/** Applies the commands as they come out of the Raft log, and returns the refusals. */
+/** Applies the commands as decoded from the Raft log, and returns the rejections. */
 function applied(state: MetadataState, ...commands: readonly Command[]): string[] {
   return commands.flatMap((command) => {
     const outcome = state.apply(decodeCommand(encodeCommand(command)), []);
@@ -49,16 +49,16 @@ function withUsers(): MetadataState {
   return state;
 }
 
-Deno.test("MetadataState keeps users and rights, and so does its snapshot", () => {
+Deno.test("MetadataState retains users and ACLs, also in snapshots", () => {
   const state = withUsers();
   assert.deepEqual(state.users.byName.get("alice")?.credentials, [CREDENTIAL]);
   assert.deepEqual(state.users.byName.get("alice")?.quota.inBytesPerSecond, 0);
-  assert.deepEqual(state.users.rights, new Map([["alice", [READ, ALTER]], [ANONYMOUS, [READ]]]));
+  assert.deepEqual(state.users.acls, new Map([["alice", [READ, ALTER]], [ANONYMOUS, [READ]]]));
   assert.deepEqual(state.users.secret, Uint8Array.of(7), "that of the first user");
   assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).users, state.users);
 });
 
-Deno.test("A user gets another version with each password, also when it is created again", () => {
+Deno.test("A user gets a new version with each password, also when the user is recreated", () => {
   const state = withUsers();
   const versionOf = (name: string) => state.users.byName.get(name)!.version;
   const versions = [versionOf("bob"), versionOf("alice")];
@@ -70,10 +70,10 @@ Deno.test("A user gets another version with each password, also when it is creat
   applied(state, { kind: "removeUser", name: "alice" }, putting("alice"));
   versions.push(versionOf("alice"));
   assert.equal(new Set(versions).size, versions.length);
-  assert.ok(!state.users.rights.has("alice"), "the new one has no rights of the old one");
+  assert.ok(!state.users.acls.has("alice"), "the new user inherits no ACLs");
 });
 
-Deno.test("MetadataState refuses to remove the last user, a changed one, and impossible names", () => {
+Deno.test("MetadataState rejects invalid names, and the removal of the last user or a changed user", () => {
   const state = withUsers();
   const refused = applied(
     state,
@@ -91,19 +91,19 @@ Deno.test("MetadataState refuses to remove the last user, a changed one, and imp
     },
   );
   assert.deepEqual(refused.map((reason) => reason.split(" ").slice(0, 4).join(" ")), [
-    "user alice exists already",
-    "user alice has changed",
+    "user alice already exists",
+    "user alice was modified",
     "a user name must",
-    "there is no user",
+    "user carol does not",
     "alice is the last",
-    "a right is for",
+    "invalid ACL resource name:",
   ]);
   for (const name of ["", "a b", "a:b", "@cluster", "ä", "x".repeat(129)]) {
     assert.ok(!isUserName(name), name);
   }
 });
 
-Deno.test("MetadataState reports a change for each user and name that a command is about", () => {
+Deno.test("MetadataState reports a change for each user and name that a command affects", () => {
   const changes: Change[] = [];
   const state = withUsers();
   state.apply({ kind: "alterAcls", user: "x", add: [READ], remove: [] }, changes);

@@ -46,15 +46,15 @@ export const MARKER_RPC = defineService("partitions", {
 /** Serves {@link MARKER_RPC}. */
 export function serveMarkers(routes: Routes): Endpoints {
   return serve(MARKER_RPC, {
-    endTransactions: (ends) => Promise.all(ends.map((end) => endHere(routes, end))),
-    describeProducers: (target) => ifLeading(producersHere(routes, target)),
+    endTransactions: (ends) => Promise.all(ends.map((end) => endAsLeader(routes, end))),
+    describeProducers: (target) => ifLeading(describeAsLeader(routes, target)),
   });
 }
 
 /** A batch of marker requests for one node. */
 interface EndCall {
   readonly ends: EndRequest[];
-  readonly answers: Promise<(BatchResult | null)[]>;
+  readonly results: Promise<(BatchResult | null)[]>;
 }
 
 /** Sends transaction markers to partition leaders, batched per node. Called by the transaction coordinator. */
@@ -76,10 +76,13 @@ export class TransactionRouter implements TransactionPartitions {
         // Local metadata is stale, and still has an earlier topic of that name.
         if (segment < end.topicEpoch) return null;
         const request = { ...end, segment };
-        const answer =
-          await (leader === routes.nodeId ? endHere(routes, request) : this.#send(leader, request));
-        if (answer instanceof Error) throw answer;
-        return answer === null ? null : true;
+        const result = await (leader === routes.nodeId
+          ? endAsLeader(routes, request)
+          : this.#send(leader, request));
+        if (result instanceof Error) {
+          throw result;
+        }
+        return result === null ? null : true;
       });
     } catch (error) {
       if (!routes.isDeleted(end)) throw error;
@@ -92,16 +95,16 @@ export class TransactionRouter implements TransactionPartitions {
       ? known
       : this.#beginCall(node);
     const index = call.ends.push(end) - 1;
-    return (await call.answers)[index] ?? null;
+    return (await call.results)[index] ?? null;
   }
 
   #beginCall(node: number): EndCall {
     const ends: EndRequest[] = [];
-    const answers = Promise.resolve().then(() => {
+    const results = Promise.resolve().then(() => {
       this.#calls.delete(node);
       return MARKER_RPC.endTransactions.call(this.#routes.peers, node, ends);
     });
-    const call = { ends, answers };
+    const call = { ends, results };
     this.#calls.set(node, call);
     return call;
   }
@@ -110,7 +113,7 @@ export class TransactionRouter implements TransactionPartitions {
     const routes = this.#routes;
     return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
       const target = { partition, segment };
-      if (leader === routes.nodeId) return producersHere(routes, target);
+      if (leader === routes.nodeId) return describeAsLeader(routes, target);
       return MARKER_RPC.describeProducers.call(routes.peers, leader, target, { timeoutMs });
     }, { isRead: MARKER_RPC.describeProducers.isIdempotent });
   }
@@ -130,7 +133,7 @@ export class TransactionRouter implements TransactionPartitions {
 }
 
 /** Writes a marker as the leader. Returns errors instead of rejecting. */
-async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchResult | null> {
+async function endAsLeader({ segments }: Routes, end: EndRequest): Promise<BatchResult | null> {
   const led = segments.led(end.partition);
   if (led?.number !== end.segment) return null;
   try {
@@ -141,7 +144,7 @@ async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchResu
   }
 }
 
-async function producersHere(
+async function describeAsLeader(
   { segments }: Routes,
   { partition, segment }: SegmentTarget,
 ): Promise<ProducerDescription[] | null> {

@@ -4,9 +4,9 @@
  *
  * | step | memory share | reserves |
  * | ---- | ------------ | -------- |
- * | its body is read (long_request.ts) | `longRequests` | the body's size |
+ * | its body is read (large_request.ts) | `largeRequests` | the body's size |
  * | {@link Admission.begin} | `requestState` | an estimate for each partition and item that it may touch |
- * | its handler calls {@link Admission.broker} | `longMessages` | a message above 1 MiB, decompressed |
+ * | its handler calls {@link Admission.broker} | `largeMessages` | a message above 1 MiB, decompressed |
  * | {@link Admission.respond} | the previous two | the actual size, until the client has read the response |
  *
  * ⛔ Y2: a request acquires the shares only in this order, and never waits for one that it holds. This prevents deadlock.
@@ -24,7 +24,7 @@ import {
 import { largestDecompressedBytes } from "../records/mod.ts";
 import type { Taken, TakeRequest } from "../features/queues/mod.ts";
 import { sizeOf } from "../features/compaction/key_lookup/mod.ts";
-import { LongMessages, type LongRead } from "./long_messages.ts";
+import { LargeMessages, type LargeRead } from "./large_messages.ts";
 import type { AcceptedClient } from "./session.ts";
 
 /** Estimated request state per partition, in bytes. */
@@ -46,7 +46,7 @@ export interface Estimate {
 /** Owns the memory reservations of one connection. Only one request at a time may use it. */
 export class Admission {
   /** Used directly by handlers that need one reservation per read. */
-  readonly long: LongMessages;
+  readonly large: LargeMessages;
   readonly #client: Pick<AcceptedClient, "budgets" | "clock" | "connection">;
   readonly #statePool: MemoryPool;
   readonly #decompresses: boolean;
@@ -65,7 +65,7 @@ export class Admission {
     this.#client = client;
     this.#statePool = client.budgets.memory.pool("requestState");
     this.#decompresses = decompresses;
-    this.long = new LongMessages(client.budgets.longMessages, client.connection);
+    this.large = new LargeMessages(client.budgets.largeMessages, client.connection);
   }
 
   /**
@@ -95,9 +95,9 @@ export class Admission {
   /** Replaces the estimates with the response size. Returns a function to call once the client has read the response. */
   respond(lengthBytes: number): () => void {
     const { budgets, connection } = this.#client, pool = this.#statePool;
-    const isLong = this.#message !== null && lengthBytes > READ_BYTES_MAX;
-    let held = isLong ? this.#message : null;
-    if (isLong) this.#message = null;
+    const isLarge = this.#message !== null && lengthBytes > READ_BYTES_MAX;
+    let held = isLarge ? this.#message : null;
+    if (isLarge) this.#message = null;
     else if (lengthBytes > UNRESERVED_BYTES_MAX) {
       held = pool.charge(lengthBytes, connection.user, connection.holder());
     }
@@ -147,14 +147,14 @@ export class Admission {
       },
       queues: overlay(queues, { take: (request) => this.#take(inner, request) }),
       tables: overlay(tables, {
-        newest: (...question) =>
+        newest: (...query) =>
           this.#read({
-            read: () => tables.newest(...question),
+            read: () => tables.newest(...query),
             bytesOf: ({ row }) => row === null ? 0 : sizeOf(row.message),
           }),
-        page: (...question) =>
+        page: (...query) =>
           this.#read({
-            read: () => tables.page(...question),
+            read: () => tables.page(...query),
             bytesOf: ({ rows }) => Math.max(0, ...rows.map(({ message }) => sizeOf(message))),
           }),
         changed: (...wait) => {
@@ -169,13 +169,13 @@ export class Admission {
   #take({ queues }: Broker, request: TakeRequest): Promise<Taken[]> {
     return this.#read({
       read: (isRetry) => queues.take(isRetry ? { ...request, waitMs: 0 } : request),
-      bytesOf: (taken) =>
-        taken.reduce(
+      bytesOf: (acquired) =>
+        acquired.reduce(
           (sum, { bytes, lent }) => sum + this.#recordsBytes(bytes) + (lent?.bytes.length ?? 0),
           0,
         ),
       // This is denied if the user's ACLs were revoked in the meantime. The leases then expire.
-      discard: (taken) => void queues.giveBack(request, taken).catch(() => {}),
+      discard: (acquired) => void queues.giveBack(request, acquired).catch(() => {}),
       timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
     });
   }
@@ -185,29 +185,32 @@ export class Admission {
   }
 
   #read<Result>(
-    given: Pick<LongRead<Result>, "bytesOf" | "read"> & Partial<LongRead<Result>>,
+    options: Pick<LargeRead<Result>, "bytesOf" | "read"> & Partial<LargeRead<Result>>,
   ): Promise<Result> {
     const ended = this.#ended;
     // Not an async function, which would retain the discarded result during the wait.
-    return given.read(false).then((result) => {
+    return options.read(false).then((result) => {
       if (ended !== this.#ended) return result;
-      const bytes = given.bytesOf(result);
+      const bytes = options.bytesOf(result);
       if (bytes <= Math.max(READ_BYTES_MAX, this.#message?.bytes ?? 0)) return result;
       this.releaseMessage();
-      this.#message = this.long.tryReserve(bytes);
+      this.#message = this.large.tryReserve(bytes);
       if (this.#message !== null) return result;
-      given.discard?.(result);
-      return this.#retry({ discard: doNothing, timeoutMs: ADMISSION_TIMEOUT_MS, ...given }, bytes);
+      options.discard?.(result);
+      return this.#retry(
+        { discard: doNothing, timeoutMs: ADMISSION_TIMEOUT_MS, ...options },
+        bytes,
+      );
     });
   }
 
-  async #retry<Result>(long: LongRead<Result>, bytes: number): Promise<Result> {
+  async #retry<Result>(large: LargeRead<Result>, bytes: number): Promise<Result> {
     const ended = this.#ended;
     const bytesOf = (result: Result) => {
-      const resultBytes = long.bytesOf(result);
+      const resultBytes = large.bytesOf(result);
       return resultBytes > READ_BYTES_MAX ? resultBytes : 0;
     };
-    const { reservation, result } = await this.long.retry({ ...long, bytesOf }, bytes);
+    const { reservation, result } = await this.large.retry({ ...large, bytesOf }, bytes);
     if (ended !== this.#ended || this.#message !== null) reservation?.release();
     else this.#message = reservation;
     return result;

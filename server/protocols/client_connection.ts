@@ -22,7 +22,7 @@ import { type Holder, type MemoryPool, type Reservation, UnavailableError } from
 import type { UserQuotas } from "../quotas/mod.ts";
 
 /** Maximum size of one socket write, in bytes. The listener closes a client that completes none between two sweeps. */
-export const PIECE_BYTES = 1024 * 1024;
+export const WRITE_CHUNK_BYTES = 1024 * 1024;
 /** Time allowed for handling a request, in milliseconds. After it, a request that holds memory counts as stalled. */
 const HANDLING_MS_MAX = 8000;
 /**
@@ -62,7 +62,7 @@ export class ClientConnection implements Connection {
   #waiting = 0;
   #lastWrite: Promise<void> = Promise.resolve();
   #isEnding = false;
-  #isAnswered = false;
+  #hasResponded = false;
   #pendingResponseBytes = 0;
   /** Bytes received before the request's user is known. */
   #unownedBytes = 0;
@@ -122,7 +122,7 @@ export class ClientConnection implements Connection {
   sendParts(parts: readonly Uint8Array[]): number {
     if (this.isWriting || this.#isEnding || this.#isMetered) return 0;
     const sent = this.#connection.direct?.sendParts?.(parts) ?? 0;
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     if (sent > 0) this.writes++;
     return sent;
   }
@@ -261,12 +261,12 @@ export class ClientConnection implements Connection {
   }
 
   #begin(bytes: Uint8Array): Promise<void> {
-    return bytes.length <= PIECE_BYTES ? this.#send(bytes) : this.#sendLong(bytes);
+    return bytes.length <= WRITE_CHUNK_BYTES ? this.#send(bytes) : this.#sendLarge(bytes);
   }
 
-  async #sendLong(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      await this.#send(bytes.subarray(at, at + PIECE_BYTES));
+  async #sendLarge(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; at += WRITE_CHUNK_BYTES) {
+      await this.#send(bytes.subarray(at, at + WRITE_CHUNK_BYTES));
       this.writes++;
     }
   }
@@ -275,7 +275,7 @@ export class ClientConnection implements Connection {
     this.#countUnowned();
     const user = this.#quota?.user() ?? null;
     if (user !== null) this.#quota!.quotas.sent(user, bytes.length);
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.#writeSinceMs = this.#nowMs();
     return this.#connection.write(bytes);
   }
@@ -311,7 +311,7 @@ export class ClientConnection implements Connection {
 
   /** Whether the next read must wait for the quota. */
   #isReadDue(): boolean {
-    return (this.#isAnswered && !this.#mayPass && !this.isPacedBySession) ||
+    return (this.#hasResponded && !this.#mayPass && !this.isPacedBySession) ||
       this.#pendingResponseBytes >= PENDING_RESPONSE_BYTES_MAX;
   }
 
@@ -332,7 +332,7 @@ export class ClientConnection implements Connection {
       await this.#sleep(waitMs);
       this.#wake = null;
     }
-    this.#isAnswered = false;
+    this.#hasResponded = false;
     this.#pendingResponseBytes = 0;
   }
 

@@ -5,10 +5,10 @@ import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryPool } from "../common/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
 import { ADMISSION_TIMEOUT_MS } from "./admission.ts";
-import { ClientConnection, PIECE_BYTES } from "./client_connection.ts";
+import { ClientConnection, WRITE_CHUNK_BYTES } from "./client_connection.ts";
 import { FakeConnection } from "../../tests/helpers/text/mod.ts";
 
-/** A text response. */
+/** A text protocol response. */
 function response(text: string): Uint8Array {
   return new Uint8Array([text.length, 0, 0, 0, ...new TextEncoder().encode(text)]);
 }
@@ -17,20 +17,20 @@ async function turn(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }
 
-Deno.test("ClientConnection writes one thing after the other, whoever has something to say", async () => {
-  const below = new FakeConnection(); // it throws if two writes come at once
+Deno.test("ClientConnection serializes concurrent writes", async () => {
+  const below = new FakeConnection(); // throws on concurrent writes
   const connection = new ClientConnection(below);
-  below.isDeaf = true;
+  below.isReadPaused = true;
   const written = Promise.all(["a", "b", "c"].map((text) => connection.write(response(text))));
   await turn();
   assert.deepEqual([connection.isWriting, connection.writes], [true, 0]);
-  below.hear();
+  below.resumeReading();
   await written;
   assert.deepEqual(below.responses, ["a", "b", "c"]);
   assert.deepEqual([connection.isWriting, connection.writes], [false, 3]);
 });
 
-Deno.test("ClientConnection.end() closes after the last message, and writes nothing behind it", async () => {
+Deno.test("ClientConnection.end() closes after the final message and rejects later writes", async () => {
   const below = new FakeConnection();
   const connection = new ClientConnection(below);
   connection.end(response("too late"));
@@ -40,11 +40,11 @@ Deno.test("ClientConnection.end() closes after the last message, and writes noth
   assert.ok(below.isClosed);
 });
 
-Deno.test("ClientConnection.end() closes at once if the client hasn't taken what came before", async () => {
+Deno.test("ClientConnection.end() closes immediately if an earlier write is pending", async () => {
   for (const first of ["write", "end"] as const) {
     const below = new FakeConnection();
     const connection = new ClientConnection(below);
-    below.isDeaf = true;
+    below.isReadPaused = true;
     connection[first](response("a"))?.catch(() => {});
     await turn();
     assert.ok(!below.isClosed && connection.isWriting);
@@ -55,7 +55,7 @@ Deno.test("ClientConnection.end() closes at once if the client hasn't taken what
   }
 });
 
-Deno.test("ClientConnection counts the parts of a long write, so a slow client isn't taken for one that reads nothing", async () => {
+Deno.test("ClientConnection counts each chunk of a large write, so a slow client doesn't appear stalled", async () => {
   const seen: number[][] = [];
   const connection = new ClientConnection(Object.assign(new FakeConnection(), {
     write: ({ length }: Uint8Array) => {
@@ -67,7 +67,7 @@ Deno.test("ClientConnection counts the parts of a long write, so a slow client i
   assert.deepEqual(seen, [[1024 * 1024, 0], [1024 * 1024, 1], [512 * 1024, 2]]);
 });
 
-Deno.test("ClientConnection returns bytes once more, the latest first", async () => {
+Deno.test("ClientConnection returns pushed-back bytes in last-in, first-out order", async () => {
   const below = new FakeConnection();
   const connection = new ClientConnection(below);
   connection.unread(Uint8Array.of(3, 4));
@@ -79,7 +79,7 @@ Deno.test("ClientConnection returns bytes once more, the latest first", async ()
   assert.deepEqual(read, [1, 2, 3, 4, 5]);
 });
 
-Deno.test("ClientConnection is evicted for another user if a delayed lookup keeps its memory", async () => {
+Deno.test("ClientConnection is evicted for another user if a throttled lookup holds its memory", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   const quotas = new UserQuotas({ clock, quotaOf: () => null });
   quotas.lookupWaitMs = () => 60_000;
@@ -93,7 +93,7 @@ Deno.test("ClientConnection is evicted for another user if a delayed lookup keep
   assert.equal(pool.usedBytes, 70);
 });
 
-Deno.test("ClientConnection is evicted for another user if it reads nothing, but not if it reads slowly", async () => {
+Deno.test("ClientConnection is evicted for another user if it stops reading, but not if it reads slowly", async () => {
   const isEvicted = async (pieceMs: number) => {
     const clock = new SimClock(), pool = new MemoryPool(100, clock);
     const quotas = new UserQuotas({ clock, quotaOf: () => null });
@@ -106,7 +106,7 @@ Deno.test("ClientConnection is evicted for another user if it reads nothing, but
       onEvicted: () => wasEvicted = true,
     });
     await connection.reserve(pool, 80, 1000);
-    connection.write(new Uint8Array(8 * PIECE_BYTES));
+    connection.write(new Uint8Array(8 * WRITE_CHUNK_BYTES));
     await clock.settle(assert.rejects(pool.reserve(70, { owner: "other", timeoutMs: 5000 })));
     return wasEvicted;
   };

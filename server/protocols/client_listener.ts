@@ -129,8 +129,8 @@ export class ClientListener {
       memory,
       reads: new BufferBudget(bufferBytes - this.#connectionsMax * IDLE_SESSION_BYTES_MAX),
       responses: new BufferBudget(memory.bytesOf("responses")),
-      longMessages: memory.pool("longMessages"),
-      longRequests: memory.pool("longRequests"),
+      largeMessages: memory.pool("largeMessages"),
+      largeRequests: memory.pool("largeRequests"),
       partitionCount: parts.partitionCount,
       onOverBudget: () => this.#limitBuffers(),
       turns: parts.clock.turns,
@@ -183,14 +183,14 @@ export class ClientListener {
    */
   async dismiss(limitMs: number): Promise<void> {
     this.#stopAccepting();
-    const dismissed = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
-    this.#visit((session) => session.finishWhenIdle(), dismissed);
+    const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
+    this.#visit((session) => session.finishWhenIdle(), kafkaSessions);
     await withLimit(
       this.#parts.clock,
       limitMs,
-      Promise.all(dismissed.map(([, { ended }]) => ended)),
+      Promise.all(kafkaSessions.map(([, { ended }]) => ended)),
     );
-    if (dismissed.length > 0) await sleep(this.#parts.clock, CLIENTS_MOVE_MS);
+    if (kafkaSessions.length > 0) await sleep(this.#parts.clock, CLIENTS_MOVE_MS);
   }
 
   #stopAccepting(): void {
@@ -296,12 +296,12 @@ export class ClientListener {
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
     const count = [...this.#sessions.values()].filter((session) => session.user() === user).length;
-    const most = quota === Infinity ? count + capacityIn({ ...all, used: count }) : quota;
-    if (count <= most) return;
+    const countMax = quota === Infinity ? count + capacityIn({ ...all, used: count }) : quota;
+    if (count <= countMax) return;
     // Log it, because Kafka clients don't receive the reason and simply reconnect.
-    this.#log("warn", "user exceeded its connection quota", { user, quota: most });
+    this.#log("warn", "user exceeded its connection quota", { user, quota: countMax });
     throw new UnavailableError(
-      `user ${user} has reached its connection quota or fair share on this node: ${most}`,
+      `user ${user} has reached its connection quota or fair share on this node: ${countMax}`,
     );
   }
 

@@ -57,7 +57,7 @@ function listenerWith(
   return new ClientListener([listener], partsWith(...parts));
 }
 
-Deno.test("ClientListener logs clients without TLS, or that can't be told what is wrong, once a minute", async () => {
+Deno.test("ClientListener logs plaintext clients and unreportable client errors once a minute", async () => {
   const errors = [new NetworkError("NoTls", "no TLS"), new DisconnectError("it has 9 bytes")];
   const broken: Connection = {
     remote: "n2:1",
@@ -87,17 +87,17 @@ Deno.test("ClientListener logs clients without TLS, or that can't be told what i
   clients.close();
 });
 
-Deno.test("ClientListener refuses a connection above the limit with `unavailable`", async () => {
+Deno.test("ClientListener rejects a connection above the limit with `unavailable`", async () => {
   const idle = new FakeConnection();
   const last = new FakeConnection();
-  const refused = [last, new FakeConnection()];
+  const rejected = [last, new FakeConnection()];
   let accepted = 0;
   const listener: Listener = {
     address: { host: "n1", port: 8080 },
     accept: () => {
       accepted++;
       if (accepted <= CLIENT_CONNECTIONS_MAX) return Promise.resolve(idle);
-      return Promise.resolve(refused[accepted - CLIENT_CONNECTIONS_MAX - 1] ?? null);
+      return Promise.resolve(rejected[accepted - CLIENT_CONNECTIONS_MAX - 1] ?? null);
     },
     close: () => {},
   };
@@ -107,15 +107,15 @@ Deno.test("ClientListener refuses a connection above the limit with `unavailable
   const clients = listenerWith(listener, clock, unavailableBroker("not needed"), { logger });
   clients.start();
   await clock.runFor(1);
-  assert.deepEqual(refused.map(({ responses }) => responses.length), [1, 1]);
+  assert.deepEqual(rejected.map(({ responses }) => responses.length), [1, 1]);
   assert.deepEqual(lines, ["this node refuses clients: it serves as many as it can"]);
-  // Because of this text a client uses another node, and a tail continues there.
+  // This error makes a client switch to another node, where a tail then resumes.
   assert.match(last.responses[0]!, /^ERR unavailable: /);
   assert.ok(last.isClosed);
   clients.close();
 });
 
-Deno.test("ClientListener doesn't close a client that reads a long response slowly", async () => {
+Deno.test("ClientListener doesn't disconnect a client that reads a large response slowly", async () => {
   const clock = new SimClock();
   const bytesPerMs = 100;
   const message = new Uint8Array(10 * SWEEP_MS * bytesPerMs / 2);
@@ -140,7 +140,7 @@ Deno.test("ClientListener doesn't close a client that reads a long response slow
   clients.close();
 });
 
-Deno.test("ClientListener.drain() serves clients that understand `unavailable` a little longer, and closes others", async () => {
+Deno.test("ClientListener.drain() gives clients that handle `unavailable` a grace period, and closes others", async () => {
   const clock = new SimClock();
   const [versed, plain, quiet] = [new FakeConnection(), new FakeConnection(), new FakeConnection()];
   const late = new FakeConnection();
@@ -151,9 +151,9 @@ Deno.test("ClientListener.drain() serves clients that understand `unavailable` a
   versed.requests("PING");
   quiet.requests("AUTH x");
   await clock.runFor(1);
-  quiet.requests("PING"); // a check of the connection
+  quiet.requests("PING"); // a health check
   await clock.runFor(5000);
-  late.requests("PING"); // the same, before its first request
+  late.requests("PING"); // a health check before the first request
   await clock.runFor(1);
   const drained = clients.drain(1000);
   await clock.runFor(1);
@@ -167,7 +167,7 @@ Deno.test("ClientListener.drain() serves clients that understand `unavailable` a
   clients.close();
 });
 
-Deno.test("ClientListener closes connections without a login after the time limit, where one is needed", async () => {
+Deno.test("ClientListener closes connections that don't authenticate within the timeout", async () => {
   for (const mustLogIn of [true, false]) {
     const clock = new SimClock();
     const silent = new FakeConnection();
@@ -183,7 +183,7 @@ Deno.test("ClientListener closes connections without a login after the time limi
   }
 });
 
-Deno.test("ClientListener ends the connection of a client that is logged out", async () => {
+Deno.test("ClientListener disconnects a client that is logged out", async () => {
   const clock = new SimClock();
   const [idle, other] = [new FakeConnection(), new FakeConnection()];
   const listener = listenerOf([idle, other]);
@@ -207,7 +207,7 @@ Deno.test("ClientListener ends the connection of a client that is logged out", a
   clients.close();
 });
 
-Deno.test("ClientListener ends clients that don't read the answer to their login, and nothing else", async () => {
+Deno.test("ClientListener closes only the affected connection if a client doesn't read its login response", async () => {
   const clock = new SimClock();
   const clients = [new FakeConnection(), new FakeConnection(), new FakeConnection()];
   const listener = listenerOf(clients);
@@ -228,10 +228,10 @@ Deno.test("ClientListener ends clients that don't read the answer to their login
   });
   listening.start();
   const [changed, stuck, reading] = clients as [FakeConnection, FakeConnection, FakeConnection];
-  for (const client of [changed, stuck]) client.isDeaf = true;
+  for (const client of [changed, stuck]) client.isReadPaused = true;
   for (const client of clients) client.requests("PING", "AUTH alice secret");
   await clock.runFor(1);
-  // Its password is changed: the node wants to tell that while the answer to the login is being written.
+  // The password changes, so the node tries to send a disconnect reason while the login response is still pending.
   states.get(changed)!.mustLogIn = true;
   await clock.runFor(CHECK_MS);
   assert.deepEqual(clients.map(({ isClosed }) => isClosed), [true, false, false]);
@@ -241,7 +241,7 @@ Deno.test("ClientListener ends clients that don't read the answer to their login
   listening.close();
 });
 
-Deno.test("ClientListener refuses a login above the user's quota of connections", async () => {
+Deno.test("ClientListener rejects a login that exceeds the user's connection quota", async () => {
   const clock = new SimClock();
   const clients = [new FakeConnection(), new FakeConnection(), new FakeConnection()];
   const listener = listenerOf(clients);
@@ -271,7 +271,7 @@ Deno.test("ClientListener refuses a login above the user's quota of connections"
     clients[i]!.requests(`AUTH ${name}`);
     await clock.runFor(1);
   }
-  assert.deepEqual(clients.map(({ responses: [answer] }) => answer?.slice(0, 16)), [
+  assert.deepEqual(clients.map(({ responses: [response] }) => response?.slice(0, 16)), [
     "OK",
     "OK",
     "ERR unavailable:",
@@ -284,7 +284,7 @@ Deno.test("ClientListener refuses a login above the user's quota of connections"
   listening.close();
 });
 
-Deno.test("ClientListener leaves other users a share of the connections", async () => {
+Deno.test("ClientListener reserves a fair share of connections for other users", async () => {
   const clock = new SimClock();
   const share = Math.floor(CLIENT_CONNECTIONS_MAX * 2 / 3);
   const [ann, bob] = [new FakeConnection(), new FakeConnection()];
@@ -313,7 +313,7 @@ Deno.test("ClientListener leaves other users a share of the connections", async 
   listening.close();
 });
 
-/** A listener that accepts these connections, and then no more. */
+/** A listener that accepts only the given connections. */
 function listenerOf(clients: readonly Connection[]): Listener {
   const connections: (Connection | null)[] = [...clients, null];
   return {
@@ -323,7 +323,7 @@ function listenerOf(clients: readonly Connection[]): Listener {
   };
 }
 
-Deno.test("ClientListener lets new connections take turns if they send their first request together", async () => {
+Deno.test("ClientListener yields between new connections whose first requests arrive simultaneously", async () => {
   const clock = new SimClock();
   const perTurn = TURN_MS / CONNECTION_STEP_MS;
   const connections = Array.from({ length: 5 * perTurn }, () => new FakeConnection());

@@ -2,7 +2,7 @@
  * Confines an exception to the client connection that caused it.
  *
  * An exception in a timer, an event listener or an unawaited promise terminates the process. ⛔ Sessions must run all
- * such code through their guard. A lint rule enforces this (`tests/house_rules/request_rules.ts`).
+ * such code through their guard. A lint rule enforces this (`tests/lint_rules/request_rules.ts`).
  *
  * @module
  */

@@ -27,7 +27,7 @@ const ESCAPES: Readonly<Record<string, (guard: ConnectionGuard) => unknown>> = {
 };
 
 for (const [name, run] of Object.entries(ESCAPES)) {
-  Deno.test(`ConnectionGuard reports an exception in ${name}, and closes the connection`, async () => {
+  Deno.test(`ConnectionGuard reports an exception in ${name} and closes the connection`, async () => {
     const { events, guard, tasks } = setUp();
     run(guard);
     for (const task of tasks) assert.doesNotThrow(task);
@@ -36,7 +36,7 @@ for (const [name, run] of Object.entries(ESCAPES)) {
   });
 }
 
-Deno.test("ConnectionGuard.reportIfBug() finds a bug behind an expected error", () => {
+Deno.test("ConnectionGuard.reportIfBug() detects a bug that is the cause of an expected error", () => {
   const { events, guard } = setUp();
   guard.reportIfBug(new UnavailableError("no leader"));
   guard.reportIfBug(new UnavailableError("no leader", { cause: BUG }));

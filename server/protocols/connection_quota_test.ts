@@ -5,7 +5,7 @@ import { SimClock } from "../../tests/sim/world/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
 import { ClientConnection } from "./client_connection.ts";
 
-/** A client that always has something to send, and reads everything at once. */
+/** A client that always has data to send and reads all responses immediately. */
 class Greedy implements Connection {
   readonly remote = "10.0.0.7:1";
   isClosed = false;
@@ -26,7 +26,7 @@ function make(quotas: Record<string, Quota>) {
   const connect = (user: string) => connectAs(() => user);
   const connectAs = (user: () => string | null) =>
     new ClientConnection(new Greedy(), { clock, quotas: userQuotas, user });
-  /** Serves requests for a second, and returns how many. */
+  /** Serves requests for one second and returns their number. */
   const serve = async (
     connections: ClientConnection[],
     { requestBytes = 1, responseBytes = 1, forMs = 10_000 },
@@ -47,21 +47,21 @@ function make(quotas: Record<string, Quota>) {
   return { clock, connect, connectAs, serve };
 }
 
-Deno.test("ClientConnection holds a user to its quota, over all its connections", async () => {
+Deno.test("ClientConnection enforces a user's quota across all its connections", async () => {
   for (const way of ["in", "out"] as const) {
     const limit = `${way}BytesPerSecond` as const;
     const { connect, serve } = make({ alice: { ...NO_QUOTA, [limit]: 10_000 } });
     const bytes = way === "in" ? { requestBytes: 1000 } : { responseBytes: 1000 };
-    // Ten seconds, and what a user may use at once.
+    // Ten seconds of quota, plus the burst allowance.
     const count = await serve([connect("alice"), connect("alice")], bytes);
     assert.ok(count >= 100 && count <= 115, `${count}`);
   }
 });
 
-Deno.test("ClientConnection lets a long request through, and tells how long the next one waits", async () => {
+Deno.test("ClientConnection accepts a large request and reports the throttle time of the next one", async () => {
   const { clock, connect } = make({ alice: { ...NO_QUOTA, inBytesPerSecond: 1000 } });
   const connection = connect("alice");
-  // Two reads of one request: it isn't delayed in the middle.
+  // The request takes two reads, and is not throttled between them.
   await clock.settle(connection.read(new Uint8Array(3000)));
   await clock.settle(connection.read(new Uint8Array(3000)));
   assert.equal(clock.nowMs(), 0);
@@ -71,7 +71,7 @@ Deno.test("ClientConnection lets a long request through, and tells how long the 
   assert.equal(clock.nowMs(), 5000);
 });
 
-Deno.test("ClientConnection ends a delay when it is closed, or the quota is taken away", async () => {
+Deno.test("ClientConnection stops throttling when it is closed or the quota is removed", async () => {
   const quotas = { alice: { ...NO_QUOTA, inBytesPerSecond: 1 } };
   const { clock, connect } = make(quotas);
   const [closed, freed] = [connect("alice"), connect("alice")];
@@ -89,7 +89,7 @@ Deno.test("ClientConnection ends a delay when it is closed, or the quota is take
   assert.ok(clock.nowMs() < 2000);
 });
 
-Deno.test("ClientConnection.letPass() lets reads begin until a request comes that the quota applies to", async () => {
+Deno.test("ClientConnection.letPass() exempts reads until a request arrives that is subject to the quota", async () => {
   const { clock, connect } = make({ alice: { ...NO_QUOTA, outBytesPerSecond: 1000 } });
   const [member, consumer] = [connect("alice"), connect("alice")];
   for (const connection of [member, consumer]) await connection.write(new Uint8Array(20_500));
@@ -103,7 +103,7 @@ Deno.test("ClientConnection.letPass() lets reads begin until a request comes tha
   assert.equal(clock.nowMs(), 40_000);
 });
 
-Deno.test("ClientConnection.awaitQuota() also delays the first request of a new connection", async () => {
+Deno.test("ClientConnection.awaitQuota() also throttles the first request of a new connection", async () => {
   const { clock, connect } = make({ alice: { ...NO_QUOTA, inBytesPerSecond: 1000 } });
   await clock.settle(connect("alice").read(new Uint8Array(6000)));
   await clock.settle(connect("alice").awaitQuota());
@@ -112,14 +112,14 @@ Deno.test("ClientConnection.awaitQuota() also delays the first request of a new 
   assert.equal(clock.nowMs(), 5000);
 });
 
-Deno.test("ClientConnection counts a request that says only with its last bytes who sends it", async () => {
+Deno.test("ClientConnection charges a request whose user is known only after its last bytes", async () => {
   const { clock, connect, connectAs } = make({
     alice: { ...NO_QUOTA, inBytesPerSecond: 1000 },
   });
   await clock.settle(connect("alice").read(new Uint8Array(1)));
   let user: string | null = null;
   const connection = connectAs(() => user);
-  // Nobody's: it is answered before anyone logs in.
+  // This request is charged to no user, because its response is sent before any login.
   await clock.settle(connection.read(new Uint8Array(6000)));
   await connection.write(new Uint8Array(1));
   await clock.settle(connection.read(new Uint8Array(5999)));

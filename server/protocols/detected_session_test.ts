@@ -8,7 +8,7 @@ import { FakeConnection, sessionOptions } from "../../tests/helpers/text/mod.ts"
 const MAX_FRAME_BYTES = 1000;
 const KAFKA_REQUEST = Uint8Array.of(0, 0, 0, 128, 0, 18, 0, 4, 0, 0, 0, 1);
 
-/** Collects what it reads. */
+/** A session that records the bytes that it reads. */
 class Collector implements Session {
   readonly bytes: number[] = [];
   readonly bufferedBytes = 0;
@@ -35,7 +35,7 @@ function detected({ isNotServing = false } = {}) {
   const opened: { protocol: string; session: Collector }[] = [];
   const open = (protocol: string) => (client: AcceptedClient) => {
     const session = new Collector(client);
-    if (isNotServing) session.run = () => Promise.resolve(); // as Kafka's does
+    if (isNotServing) session.run = () => Promise.resolve(); // like the Kafka session
     opened.push({ protocol, session });
     return session;
   };
@@ -52,7 +52,7 @@ function detected({ isNotServing = false } = {}) {
   return { clock, connection, session, opened, ended: session.run() };
 }
 
-Deno.test("DetectedSession gives the session all bytes from the first one on, however they are split", async () => {
+Deno.test("DetectedSession passes all bytes to the session, regardless of how they are split", async () => {
   const sent = Uint8Array.from([...KAFKA_REQUEST, ...Array.from({ length: 600 }, (_, at) => at)]);
   for (const cutBytes of [1, 3, 5, 300, sent.length]) {
     const { clock, connection, opened, ended } = detected();
@@ -67,7 +67,7 @@ Deno.test("DetectedSession gives the session all bytes from the first one on, ho
   }
 });
 
-Deno.test("DetectedSession lets a silent client be silent, and tells when one stopped in the middle", async () => {
+Deno.test("DetectedSession tolerates an idle client and reports one that stalls mid-request", async () => {
   const { clock, connection, session, ended } = detected();
   await clock.runFor(100 * AMBIGUOUS_MS);
   assert.ok(!connection.isClosed);
@@ -81,7 +81,7 @@ Deno.test("DetectedSession lets a silent client be silent, and tells when one st
   assert.ok(connection.isClosed);
 });
 
-Deno.test("DetectedSession waits two seconds for what tells a Kafka request from a frame that is too long", async () => {
+Deno.test("DetectedSession waits two seconds to distinguish a Kafka request from an oversized text frame", async () => {
   const inTime = detected();
   inTime.connection.send(KAFKA_REQUEST.subarray(0, 4));
   await inTime.clock.runFor(AMBIGUOUS_MS - 1);
@@ -97,7 +97,7 @@ Deno.test("DetectedSession waits two seconds for what tells a Kafka request from
   assert.deepEqual(late.opened, []);
 });
 
-Deno.test("DetectedSession closes a connection at once whose protocol has no sessions", async () => {
+Deno.test("DetectedSession immediately closes a connection whose protocol is disabled", async () => {
   const { clock, connection, opened, ended } = detected();
   connection.send(Uint8Array.of(22, 3, 1, 2, 0, 1));
   await clock.settle(ended);
@@ -105,13 +105,13 @@ Deno.test("DetectedSession closes a connection at once whose protocol has no ses
   assert.deepEqual([opened, connection.responses], [[], []]);
 });
 
-Deno.test("DetectedSession leaves the rest of a request unread while clients should use another node", async () => {
+Deno.test("DetectedSession doesn't read the remainder of a request while the node isn't serving", async () => {
   const { clock, connection, opened, ended } = detected({ isNotServing: true });
   connection.send(KAFKA_REQUEST);
   await clock.settle(ended);
   assert.equal(opened[0]!.protocol, "kafka");
   assert.ok(connection.isClosed && !connection.isRead, "so the system resets the connection");
-  // Others are served. They get what a client sends at once in one piece, also if it fills the first read.
+  // Other sessions are served. They get the client's write in one read, even if it fills the detection buffer.
   for (const isNotServing of [false, true]) {
     const other = detected({ isNotServing });
     other.connection.send(new TextEncoder().encode("GET /".padEnd(300, "x")));

@@ -1,8 +1,8 @@
 /**
- * Client connections of all protocols: one port, limits for all of them together, and graceful shutdown. A connection's
- * first bytes tell its protocol; a session of that protocol then translates between bytes and calls of the broker.
+ * Client connections for all protocols: a single port, shared limits, and graceful shutdown. The protocol is detected
+ * from a connection's first bytes. A session for that protocol then translates between bytes and broker calls.
  *
- * The sessions are in `text/`, `kafka/` and `http/`, which use this part. `server/node.ts` passes them in.
+ * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module. `server/node.ts` wires them in.
  *
  * @module
  */
@@ -12,6 +12,6 @@ export * from "./buffer_budget.ts";
 export * from "./client_connection.ts";
 export * from "./client_listener.ts";
 export * from "./connection_guard.ts";
-export * from "./long_messages.ts";
-export * from "./long_request.ts";
+export * from "./large_messages.ts";
+export * from "./large_request.ts";
 export * from "./session.ts";

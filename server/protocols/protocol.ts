@@ -1,34 +1,34 @@
 /**
- * Tells what protocol a client speaks by its first bytes.
+ * Detects a client's protocol from its first bytes.
  *
- * | protocol | bytes 0–3                                     | byte 4        | byte 5 |
- * | -------- | --------------------------------------------- | ------------- | ------ |
- * | TLS      | 22, 3, then the minor version and the length  | of the record | 1      |
- * | HTTP     | a method, in capitals                         |               |        |
- * | Kafka    | length of the request, big-endian             | 0             |        |
- * | text     | length of the frame, little-endian            | a letter      |        |
+ * | protocol | bytes 0–3                                   | byte 4              | byte 5 |
+ * | -------- | ------------------------------------------- | ------------------- | ------ |
+ * | TLS      | 22, 3, minor version, record length (high)  | record length (low) | 1      |
+ * | HTTP     | an uppercase method name                    |                     |        |
+ * | Kafka    | request length, big-endian                  | 0                   |        |
+ * | text     | frame length, little-endian                 | a letter            |        |
  *
- * A method is longer than any frame if it is read as a length. Kafka's fifth byte is 0 because the numbers of its APIs
- * are below 256.
+ * An HTTP method, read as a length, exceeds the maximum frame size. Kafka's fifth byte is 0 because all API keys are
+ * below 256.
  *
  * @module
  */
 
 import { isHttpRequest, isTlsHello } from "../../world/mod.ts";
 
-/** What a client may speak. */
+/** A protocol that the client port accepts. */
 export type Protocol = "tls" | "http" | "kafka" | "text";
 
-/** Length of the length field, in both protocols that have one. */
+/** Size of the length prefix in the Kafka and text protocols, in bytes. */
 const LENGTH_BYTES = 4;
-/** So many bytes are enough to tell a TLS ClientHello from everything else. */
+/** Number of bytes needed to recognize a TLS ClientHello. */
 const TLS_BYTES = 6;
 const TLS_FIRST: readonly number[] = [22, 3];
 
 /**
- * Returns the protocol, or `null` if more bytes are needed: at most six.
+ * Returns the protocol, or `null` if more bytes are needed. Six bytes always suffice.
  *
- * @param maxFrameBytes Largest request, of Kafka and text clients.
+ * @param maxFrameBytes Maximum size of a Kafka or text request.
  */
 export function protocolOf(first: Uint8Array, maxFrameBytes: number): Protocol | null {
   if (first.length < LENGTH_BYTES) return null;
@@ -44,8 +44,8 @@ export function protocolOf(first: Uint8Array, maxFrameBytes: number): Protocol |
 }
 
 /**
- * Whether a text client could have sent these bytes and wait for the response. It is the response to a frame that is
- * too long: the length alone is enough to refuse it.
+ * Whether these bytes could come from a text client that is already waiting for a response. This is the case for an
+ * oversized frame, which is rejected based on its length prefix alone.
  */
 export function mayAwaitResponse(first: Uint8Array, maxFrameBytes: number): boolean {
   return first.length >= LENGTH_BYTES && lengthIn(first, { littleEndian: true }) > maxFrameBytes;

@@ -1,6 +1,6 @@
 /**
- * Random clients of all protocols, valid and invalid, that read or don't, while users change their passwords and the node
- * stops. Whatever they do, it may end their own connections only.
+ * Runs random clients of all protocols while passwords change and the node shuts down. The clients send valid and
+ * invalid requests, and some never read. A client's behavior may close only its own connection.
  */
 import assert from "node:assert/strict";
 import { FrameWriter } from "../../client/wire/mod.ts";
@@ -34,11 +34,11 @@ const CLIENTS = 30;
 const ADDRESS = { host: "node", port: 1 };
 const encoder = new TextEncoder();
 
-/** One user. Its password is `secret` and a number, which grows when it is changed. */
+/** A single user. Its password is `secret` plus a version number that increases with each change. */
 class Users {
   version = 0;
 
-  /** Who has logged in with the present password, or with none. */
+  /** The clients that authenticated with the current password, or without one. */
   callerNow(name: string): BrokerCaller {
     const version = name === "" ? -1 : this.version;
     const isLoggedOut = () => version !== this.version;
@@ -73,7 +73,7 @@ class Users {
       get mustLogIn() {
         return caller.mustLogIn;
       },
-      rights: [],
+      acls: [],
       may: () => true,
       must: () => {},
       keyScope: "",
@@ -89,7 +89,7 @@ class Users {
   }
 }
 
-/** A broker in memory that needs some time for appends. */
+/** An in-memory broker with append latency. */
 function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memory: MemoryBroker } {
   const memory = new MemoryBroker();
   const unavailable = unavailableBroker("not needed");
@@ -124,7 +124,7 @@ function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memor
   return { broker, memory };
 }
 
-/** Makes random requests of one protocol, with errors in some of them. */
+/** Generates random requests of one protocol, some of them invalid. */
 class Requests {
   readonly #random: SeededRandom;
   readonly #users: Users;
@@ -139,7 +139,7 @@ class Requests {
   next(): Uint8Array {
     const count = this.#random.pick([1, 1, 2, 40]);
     const bytes = concatBytes(Array.from({ length: count }, () => this.#make()));
-    // One byte in one of 30 writes is another one.
+    // Corrupt one byte in one of 30 writes.
     if (this.#random.below(30) === 0) {
       bytes[this.#random.below(bytes.length)]! ^= 1 + this.#random.below(255);
     }
@@ -148,7 +148,7 @@ class Requests {
       : bytes;
   }
 
-  /** Mostly the right one. */
+  /** Usually the correct password. */
   get #secret(): string {
     return `secret ${this.#users.version + (this.#random.below(10) === 0 ? 1 : 0)}`;
   }
@@ -225,7 +225,7 @@ class Requests {
   }
 }
 
-/** Sends and reads in its own rhythm, until the node closes the connection or the time is over. */
+/** Sends and reads at a random rate, until the node closes the connection or the run ends. */
 async function act(
   connection: Connection,
   { clock, endMs, random, users }: {
@@ -239,7 +239,7 @@ async function act(
   const pauseMs = random.pick([20, 200, 2000]);
   let isOver = false;
   const read = async () => {
-    // Some read at once, some late, and some never.
+    // Some clients read immediately, some late, and some never.
     await sleep(clock, random.pick([0, 0, 100, 50_000, Infinity]));
     const into = new Uint8Array(random.pick([100, 10_000]));
     while (!isOver && await connection.read(into) !== null) {
@@ -312,7 +312,7 @@ async function run(seed: number): Promise<void> {
     clock.after(changeMs, () => users.version++);
   }
   await clock.runFor(endMs + 1);
-  // Whoever doesn't read has to go, whoever has written last.
+  // A client that stops reading must be disconnected, regardless of which component wrote last.
   await clock.runFor(2 * SWEEP_MS);
   await clock.settle(clients.drain(10_000));
   assert.deepEqual(clients.connections, { text: 0, kafka: 0, http: 0, tls: 0, unknown: 0 });
@@ -322,5 +322,5 @@ async function run(seed: number): Promise<void> {
 }
 
 for (let seed = 1; seed <= 10; seed++) {
-  Deno.test(`Random clients end their own connections only (seed ${seed})`, () => run(seed));
+  Deno.test(`Random clients affect only their own connections (seed ${seed})`, () => run(seed));
 }

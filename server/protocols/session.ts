@@ -1,5 +1,5 @@
 /**
- * What the listener knows of a session, and a session of its connection.
+ * The interfaces between the client listener and the protocol sessions.
  *
  * @module
  */
@@ -12,12 +12,12 @@ import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
 import type { MemoryBudget, MemoryPool } from "../common/mod.ts";
 
-/** What each idle session may hold in its buffers, bytes. */
+/** Maximum buffer memory of an idle session, in bytes. */
 export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;
 
 /**
- * The node has closed a client's connection, and its protocol has no answer that says why. The message is for the node's log:
- * what the client has sent, and what to do about it.
+ * The node closed a connection, and the protocol cannot report the reason to the client. The message goes to the node's
+ * log. It describes what the client sent and how to fix it.
  */
 export class DisconnectError extends Error {
   override readonly name = "DisconnectError";
@@ -26,75 +26,75 @@ export class DisconnectError extends Error {
 /** One client connection of any protocol. */
 export interface Session {
   /**
-   * Serves until the client, {@link finish} or {@link end} closes the connection, and closes it.
+   * Serves requests until the client disconnects, or {@link finish} or {@link end} is called. Closes the connection.
    *
    * @throws {DisconnectError}
-   * @throws {NetworkError} if the connection broke.
-   * @throws what nobody expects, and what ends this connection only.
+   * @throws {NetworkError} if the connection failed.
+   * @throws any unexpected error, which closes only this connection.
    */
   run(): Promise<void>;
-  /** Finishes the present requests, reads nothing more, and closes the connection. Requests that wait end now. */
+  /** Stops reading, completes the in-flight requests, and closes the connection. Long polls return immediately. */
   finish(): void;
-  /** For clients that go to another node when their connection ends: the same at a moment that costs them no request. */
+  /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
-  /** Closes the connection, if possible after it has told the client the reason. */
+  /** Closes the connection, after sending the reason to the client if possible. */
   end(reason: string): void;
-  /** Bytes that the session's buffers hold. */
+  /** Total size of the session's buffers, in bytes. */
   readonly bufferedBytes: number;
   /** Number of completed reads. `ClientConnection` counts the writes. */
   readonly progress: number;
   /**
-   * Whether the client must send the rest of a request. If it makes no progress for too long, the listener ends the session.
-   * It does the same with a client that doesn't read.
+   * Whether a request is partially received. If the client makes no progress for too long, the listener closes the
+   * session, as it does for a client that stops reading.
    */
   readonly isMidRequest: boolean;
-  /** Whether the client disconnects by itself when the broker is unavailable. */
+  /** Whether the client disconnects on its own when the broker is unavailable. */
   readonly disconnectsByItself: boolean;
 }
 
-/** What the sessions of one node share. */
+/** The memory budgets and other resources that all sessions of a node share. */
 export interface SessionBudgets {
   memory: MemoryBudget;
   reads: BufferBudget;
   responses: BufferBudget;
-  longMessages: MemoryPool;
-  longRequests: MemoryPool;
-  /** Number of partitions of a topic; of the cluster for `null`. */
+  largeMessages: MemoryPool;
+  largeRequests: MemoryPool;
+  /** Returns the number of partitions in a topic, or in the cluster if `topic` is `null`. */
   partitionCount: (topic: string | null) => number;
-  /** Call it when unread responses exceed their share. The listener may disconnect clients. */
+  /** Call it when unsent responses exceed their memory share. The listener may then disconnect clients. */
   onOverBudget: () => void;
   turns: Scheduler;
-  /** Makes the JSON of reports. */
+  /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;
 }
 
-/** What a session gets from the listener. */
+/** An accepted connection and its context, which the listener passes to a session. */
 export interface AcceptedClient {
-  /** Returns the client's bytes from the first one on. */
+  /** Reads start at the client's first byte, including the bytes used for protocol detection. */
   connection: ClientConnection;
-  /** Number of the node's listener that accepted it (`NodeConfig.clients`). */
+  /** Index of the accepting listener in `NodeConfig.clients`. */
   listener: number;
-  /** When the connection was accepted, by the node's clock. */
+  /** The time at which the connection was accepted, on the node's clock. */
   acceptedMs: number;
-  /** An exception in one of its timers ends only this connection. */
+  /** A guarded clock: an exception in a timer callback closes only this connection. */
   clock: Clock;
-  /** For event listeners, and for promises that nobody awaits. */
+  /** Catches errors in event listeners and detached promises. */
   guard: ConnectionGuard;
   budgets: SessionBudgets;
-  /** Who the client is, and what it may do. If it must log in and doesn't, the listener closes the connection soon. */
+  /** The client's identity and ACLs. If it must authenticate and doesn't, the listener soon closes the connection. */
   access: Access;
   /**
-   * Makes another access for this client: one connection may carry the HTTP requests of several users. `forwardedFor`: whom a
-   * proxy says that it asks for.
+   * Creates a separate `Access`, because one connection may carry HTTP requests of several users. `forwardedFor` is the
+   * original client's address, as reported by a proxy.
    */
   openAccess: (forwardedFor?: string | null) => Access;
-  /** How long the user's quota delays the next request, milliseconds, after a response with so many bytes. */
+  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs: (responseBytes: number) => number;
-  /** Resolves when the user's quota lets it send a request. Reads wait by themselves. */
+  /** Resolves when the user is within its quota. Reads are throttled without this call. */
   awaitQuota: () => Promise<void>;
   /** See `ClientConnection.letPass()`. */
   letPass: () => void;
 }
 
-/** Makes the session for a client, which the caller runs. There is one such function for each protocol. */
+/** Creates the session for a client, which the caller then runs. Each protocol provides one such factory. */
 export type OpenSession = (client: AcceptedClient) => Session;

@@ -1,5 +1,5 @@
 /**
- * Charges the bytes that requests make the cluster store to their user's quota (docs/internals/security.md).
+ * Charges the bytes that requests make the cluster store to their user's quota (docs/internals/quotas.md).
  *
  * The node that stores the bytes charges them and notifies the other nodes. So all nodes have about the same balance
  * for a user, and each throttles the user's calls while that balance is negative.

@@ -45,7 +45,7 @@ export class KeyedMessages {
   #keyBytes = 0;
 
   /** Whether the batches should be compressed. Long keys are repetitive, such as a group id for each partition. */
-  get hasLongKeys(): boolean {
+  get hasLargeKeys(): boolean {
     return this.#keyBytes > LONG_KEY_BYTES * this.count;
   }
 
@@ -142,7 +142,7 @@ export class ValueBatches {
     this.#records = records;
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
     this.#hasKeys = entries instanceof KeyedMessages;
-    this.#isCompressing = entries instanceof KeyedMessages && entries.hasLongKeys;
+    this.#isCompressing = entries instanceof KeyedMessages && entries.hasLargeKeys;
     this.#to =
       this.#endMax =
       this.#messages =

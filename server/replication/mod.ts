@@ -1,7 +1,7 @@
 /**
- * A segment's life, from its first append to its seal. `leader/` writes the segment and streams it to the other
- * replicas, which `follower/` keeps. `recovery/` seals it when its leader is gone. `segment/` has what they share, and
- * `replica_calls.ts` carries their requests between nodes. Uses storage and metadata.
+ * Replication of a segment, from its first append to its seal. `leader/` writes the segment and streams it to the
+ * followers. `follower/` stores their replicas. `recovery/` seals a segment whose leader has failed. `segment/` has the
+ * shared code, and `replica_calls.ts` the RPCs. Uses `storage/`, `server/metadata`, `server/records` and `server/rpc`.
  *
  * @module
  */

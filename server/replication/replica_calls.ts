@@ -1,7 +1,7 @@
 /**
- * What nodes ask each other about replicas of segments.
+ * The RPCs between the replicas of a segment.
  *
- * A `replicate` request has one or more of these messages, and its response an {@link extent} for each:
+ * A `replicate` request contains one or more appends in this format. Its response has one {@link extent} per append.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -9,9 +9,9 @@
  * | 4 | partition |
  * | 4 | segment |
  * | 8 | position |
- * | 4, n | packed records |
- * | 8 | committed entries of the segment |
- * | n | the `transactionSummary` there |
+ * | 4, n | encoded records |
+ * | 8 | number of committed messages in the segment |
+ * | n | the `transactionSummary` at that offset |
  *
  * @module
  */
@@ -80,32 +80,32 @@ import {
   transactionSummary,
 } from "./segment/mod.ts";
 
-/** Records of one call. What would make it longer begins a new one. */
+/** Target size of a `replicate` request, in bytes. An append that would exceed it starts a new request. */
 const CALL_BYTES = 1024 * 1024;
-/** A buffer that has grown beyond this is not kept. */
-const KEPT_BYTES_MAX = 2 * CALL_BYTES;
+/** Maximum size of a request buffer that is reused. */
+const POOLED_BYTES_MAX = 2 * CALL_BYTES;
 const EXTENT_BYTES = 17;
 
-/** Names a segment. */
+/** Identifies a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
 
-const EXTENTS = ["refused", "failed"] as const;
+const EXTENTS = ["rejected", "failed"] as const;
 
-/** How much a replica has (1: 0), or why it took nothing (1: 1 or 2); end (8), durable (8). */
+/** A replica's response: status (1 byte: 0 ok, 1 rejected, 2 failed), log end (8), durable position (8). */
 const extent: Field<ReplicateResponse> = {
-  write(writer, answer) {
-    if (typeof answer === "string") writer.u8(1 + EXTENTS.indexOf(answer)).u64(0).u64(0);
-    else writer.u8(0).u64(answer.end).u64(answer.durable);
+  write(writer, response) {
+    if (typeof response === "string") writer.u8(1 + EXTENTS.indexOf(response)).u64(0).u64(0);
+    else writer.u8(0).u64(response.end).u64(response.durable);
   },
   read(reader) {
     const kind = reader.u8();
-    const taken = { end: reader.u64(), durable: reader.u64() };
-    if (kind > EXTENTS.length) throw new MalformedError(`No extent has the kind ${kind}.`);
-    return kind === 0 ? taken : EXTENTS[kind - 1]!;
+    const positions = { end: reader.u64(), durable: reader.u64() };
+    if (kind > EXTENTS.length) throw new MalformedError(`Unknown replication status ${kind}.`);
+    return kind === 0 ? positions : EXTENTS[kind - 1]!;
   },
 };
 
-/** What a fenced replica has. */
+/** The state of a fenced replica. */
 const fenceResponse: Field<FenceResponse> = struct({
   length: u64,
   entries: u64,
@@ -119,8 +119,8 @@ const fenceResponse: Field<FenceResponse> = struct({
   transactions: orNull(transactionSummary),
 });
 
-/** Records at their position. They are read as a view. */
-const placedBatch: Field<LocatedBatch> = {
+/** Records and their position. Decoding returns a view of the input. */
+const locatedBatch: Field<LocatedBatch> = {
   write: (writer, { batch, position }) => void writer.u64(position).bytes(batch.bytes),
   read(reader) {
     const position = reader.u64();
@@ -130,29 +130,29 @@ const placedBatch: Field<LocatedBatch> = {
 
 function recordsIn(bytes: Uint8Array): RecordBatch {
   const counts = countRecords(bytes);
-  if (counts === null) throw new MalformedError(`${bytes.length} bytes are no packed records`);
+  if (counts === null) throw new MalformedError(`malformed log records (${bytes.length} bytes)`);
   return { bytes, count: counts.count, entryCount: counts.entryCount };
 }
 
 const extents: Codec<ReplicateResponse[]> = {
-  encode(answers) {
-    const writer = new ByteWriter(EXTENT_BYTES * answers.length);
-    for (const answer of answers) extent.write(writer, answer);
+  encode(responses) {
+    const writer = new ByteWriter(EXTENT_BYTES * responses.length);
+    for (const response of responses) extent.write(writer, response);
     return writer.view;
   },
   decode(body) {
-    const reader = new ByteReader(body), answers: ReplicateResponse[] = listOf();
-    while (reader.remainingBytes > 0) answers.push(extent.read(reader));
-    return answers;
+    const reader = new ByteReader(body), responses: ReplicateResponse[] = listOf();
+    while (reader.remainingBytes > 0) responses.push(extent.read(reader));
+    return responses;
   },
 };
 
-/** A request about one of a segment's logs. */
+/** A request for one generation of a segment's log. */
 type ForLog<Request> = { target: SegmentTarget } & Request;
 
 const SLOW = { timeoutMs: COMPLETE_TIMEOUT_MS };
 
-/** A failover calls `probe` and `fence` for thousands of partitions, so these are binary, too. */
+/** The replica RPCs. `probe` and `fence` are also binary, because a failover calls them for thousands of partitions. */
 export const REPLICA_RPC = defineService("replicas", {
   replicate: rpc({ request: RAW, response: extents }),
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
@@ -161,34 +161,36 @@ export const REPLICA_RPC = defineService("replicas", {
     response: binary(fenceResponse),
     timeoutMs: FENCE_TIMEOUT_MS,
   }),
-  /** The node copies the records that it lacks, up to `end`, from the node `from`. */
+  /** Makes the node copy its missing records, up to `end`, from node `from`. */
   completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(SLOW),
-  /** The node copies the next slice of a sealed segment. */
+  /** Makes the node copy the next slice of a sealed segment. */
   copySlice: rpc<ForLog<CopySlice>, CopiedSlice>(SLOW),
-  /** The records between two positions, control records included. `piece`: see `follower/chunk_streams.ts`. */
-  copyRecords: rpc<ForLog<{ position: number; end: number; piece: number | null }>, LocatedBatch>({
-    response: binary(placedBatch),
+  /**
+   * Reads the records between two positions, including control records. For `chunk`, see `follower/chunk_streams.ts`.
+   */
+  copyRecords: rpc<ForLog<{ position: number; end: number; chunk: number | null }>, LocatedBatch>({
+    response: binary(locatedBatch),
   }),
   digest: rpc<SegmentTarget, Digest>(SLOW),
-  /** The `ProducerTable` at the end of a sealed segment. Its ages count from the moment when it is written, and read. */
+  /** Reads the `ProducerTable` at the end of a sealed segment. Its ages are relative, so clocks need not agree. */
   producers: rpc<ForLog<SealedEnd>, Uint8Array>({ response: RAW }),
-  /** The queue record of a sealed segment. */
+  /** Reads a queue state record of a sealed segment. */
   queues: rpc<ForLog<SealedQueues>, Uint8Array>({ response: RAW }),
 });
 
-/** Serves {@link REPLICA_RPC} with this node's replicas. */
+/** Serves {@link REPLICA_RPC} from the local replicas. */
 export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
   const { replicas } = segments;
   const names = new TopicNames();
   return serve(REPLICA_RPC, {
-    replicate: (body, { nodeId }) => takeAll(replicas, nodeId, new NameReader(body, names)),
+    replicate: (body, { nodeId }) => handleReplicate(replicas, nodeId, new NameReader(body, names)),
     probe: (target, { nodeId }) => replicas.probe(nodeId, target),
     fence: (target) => replicas.fence(target),
     completeReplica: ({ target, ...source }) => replicas.complete(target, source),
     copySlice: ({ target, ...slice }) => replicas.copySlice(target, slice),
-    copyRecords: async ({ target, position, end, piece }) => {
+    copyRecords: async ({ target, position, end, chunk }) => {
       const log = segments.mustHold(target), maxBytes = segments.messageBytes;
-      if (piece !== null) return replicas.pieces.read(log, { position, end, piece, maxBytes });
+      if (chunk !== null) return replicas.chunks.read(log, { position, end, chunk, maxBytes });
       return { position, batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes) };
     },
     digest: (target) => replicas.digest(target),
@@ -203,26 +205,26 @@ export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
   });
 }
 
-/** Copies the fields that name a log. A target may be a larger object, and JSON would carry all of it. */
+/** Copies only the fields that identify a log. The target may be a larger object, which JSON would send in full. */
 function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTarget {
   return targetOf(partition, { number: segment, generation });
 }
 
 /**
- * Appends for the writers of several segments, which are all on the node `from`. The answer comes when all is durable or
- * refused. They share the syncs of this node's disk, so none of them waits for long on behalf of the others.
+ * Handles a `replicate` request with appends to several segments that node `from` leads. Responds when all are durable
+ * or rejected. They share the local disk's syncs, so none waits long for the others.
  *
- * A segment may be fenced while its answer waits for the others. That is safe, as if the network had delayed the
- * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
+ * A segment may be fenced while its result waits for the others. That is as safe as a network delay: the acknowledged
+ * records were durable before the fence, so the fence response includes them.
  */
-function takeAll(
+function handleReplicate(
   replicas: Replicas,
   from: number,
   reader: NameReader,
 ): Promise<ReplicateResponse[]> {
-  const call = new TakenCall(replicas);
-  const messages: TakenMessage[] = listOf();
-  while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
+  const call = new ReplicateCall(replicas);
+  const messages: ReceivedAppend[] = listOf();
+  while (reader.remainingBytes > 0) messages.push(new ReceivedAppend(call, reader));
   for (const message of messages) {
     replicas.append(from, message, message, message);
     message.batch = NO_RECORDS;
@@ -230,44 +232,44 @@ function takeAll(
   return call.reply();
 }
 
-/** The answers to the messages of one call. */
-class TakenCall {
-  readonly answers: (ReplicateResponse | null)[] = listOf();
-  #answered = 0;
+/** Collects the results for the appends of one `replicate` request. */
+class ReplicateCall {
+  readonly responses: (ReplicateResponse | null)[] = listOf();
+  #responded = 0;
   readonly #reply = Promise.withResolvers<ReplicateResponse[]>();
 
   constructor(readonly replicas: Replicas) {}
 
-  note(index: number, answer: ReplicateResponse): void {
-    if (this.answers[index] !== null) return;
-    this.answers[index] = answer;
-    this.#answered++;
+  record(index: number, response: ReplicateResponse): void {
+    if (this.responses[index] !== null) return;
+    this.responses[index] = response;
+    this.#responded++;
     this.reply();
   }
 
-  /** Resolves when all have their answer. */
+  /** Resolves when every append has a result. */
   reply(): Promise<ReplicateResponse[]> {
-    if (this.#answered === this.answers.length) {
-      this.#reply.resolve(this.answers.splice(0) as ReplicateResponse[]);
+    if (this.#responded === this.responses.length) {
+      this.#reply.resolve(this.responses.splice(0) as ReplicateResponse[]);
     }
     return this.#reply.promise;
   }
 }
 
-/** What a call has for one segment. */
-class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
+/** One segment's append in a `replicate` request. */
+class ReceivedAppend implements StreamTarget, StreamedBatch, ReplicateListener {
   readonly topic: string;
   readonly index: number;
   readonly segment: number;
   readonly position: number;
-  /** Only until it is appended: what waits for the disk outlives collections of young garbage. */
+  /** Cleared after the append, because objects that wait for the disk survive young-generation collections. */
   batch: RecordBatch;
   readonly committed: number;
   readonly transactions: TransactionSummary;
-  readonly #call: TakenCall;
-  readonly #place: number;
+  readonly #call: ReplicateCall;
+  readonly #resultIndex: number;
 
-  constructor(call: TakenCall, reader: NameReader) {
+  constructor(call: ReplicateCall, reader: NameReader) {
     this.topic = reader.name();
     this.index = reader.u32();
     this.segment = reader.u32();
@@ -276,20 +278,20 @@ class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
     this.committed = reader.u64();
     this.transactions = transactionSummary.read(reader);
     this.#call = call;
-    this.#place = call.answers.push(null) - 1;
+    this.#resultIndex = call.responses.push(null) - 1;
   }
 
-  onResponse(answer: ReplicateResponse): void {
-    this.#call.note(this.#place, answer);
+  onResponse(response: ReplicateResponse): void {
+    this.#call.record(this.#resultIndex, response);
   }
 }
 
-/** Asks the replicas on other nodes, and for copies also the {@link BUCKET}. One per node. */
+/** The node's RPC client for remote replicas. It can also copy from the {@link BUCKET}. */
 export class ReplicaCalls implements ReplicaLink {
   readonly #peers: Peers;
   readonly #clock: Clock;
   readonly #storedLogs: StoredLogs | undefined;
-  /** What waits for the end of the current microtask, by node. */
+  /** Appends that are buffered until the next microtask, by node. */
   readonly #outgoing: Map<number, Outgoing> = new Map();
 
   constructor(parts: { clock: Clock; peers: Peers; storedLogs?: StoredLogs | undefined }) {
@@ -339,22 +341,22 @@ export class ReplicaCalls implements ReplicaLink {
     return REPLICA_RPC.copySlice.call(this.#peers, node, { target: logOf(target), ...slice });
   }
 
-  /** @throws {RemoteCorruptionError} The replica is corrupt there. */
+  /** @throws {RemoteCorruptionError} if the remote replica is corrupt. */
   async digest(node: number, target: SegmentTarget): Promise<Digest> {
     if (node === BUCKET) return await mustBeStored(this.#storedLogs, target).digest();
     return await REPLICA_RPC.digest.call(this.#peers, node, logOf(target)).catch(failRead);
   }
 
-  /** Copies records that this node lacks. @throws {RemoteCorruptionError} They are corrupt there. */
+  /** Reads records from a remote replica. @throws {RemoteCorruptionError} if they are corrupt on that replica. */
   async copy(
     node: number,
-    place: SegmentTarget & { position: number; end: number; piece?: number },
+    place: SegmentTarget & { position: number; end: number; chunk?: number },
   ): Promise<LocatedBatch> {
-    const { end, piece = null, position, ...target } = place;
+    const { end, chunk = null, position, ...target } = place;
     if (node !== BUCKET) {
-      // A piece of a stream waits for those before it.
-      const timeoutMs = piece ? COMPLETE_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
-      const request = { target: logOf(target), position, end, piece };
+      // A chunk of a stream waits for the earlier chunks.
+      const timeoutMs = chunk ? COMPLETE_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
+      const request = { target: logOf(target), position, end, chunk };
       return await REPLICA_RPC.copyRecords.call(this.#peers, node, request, { timeoutMs }).catch(
         failRead,
       );
@@ -364,9 +366,9 @@ export class ReplicaCalls implements ReplicaLink {
   }
 
   /**
-   * Sends records to the replica on a node, in the order of the calls. The records of all segments that go to a node in one
-   * turn of the event loop travel in one call, and come back with one answer: each node may lead thousands of segments. The
-   * bytes are copied before this returns, and the listener is called later, once.
+   * Sends records to a node's replica, in call order. Since a node may lead thousands of segments, all appends to one
+   * node in an event loop turn share one request and one response. The bytes are copied before this returns. The
+   * listener is called once, asynchronously.
    */
   send(
     node: number,
@@ -383,7 +385,8 @@ export class ReplicaCalls implements ReplicaLink {
     body.string(target.topic).u32(target.index).u32(target.segment);
     body.u64(position).bytes(batch.bytes).u64(committed);
     transactionSummary.write(body, transactions);
-    // Writers send the appends of a turn, and when answers come, always many of them without a wait in between.
+    // A microtask is late enough for batching: writers send in synchronous bursts, at the end of a turn or on
+    // responses.
     if (listeners.push(listener) === 1) queueMicrotask(outgoing.flush);
   }
 
@@ -396,23 +399,23 @@ export class ReplicaCalls implements ReplicaLink {
 
   #flush(node: number, outgoing: Outgoing): void {
     const listeners = outgoing.listeners.splice(0);
-    if (listeners.length === 0) return; // it was full before the microtask came
+    if (listeners.length === 0) return; // already flushed because it was full
     const { body } = outgoing;
     const bytes = body.view;
     REPLICA_RPC.replicate.call(this.#peers, node, bytes)
       .catch((): ReplicateResponse[] => [])
-      .then((answers) => {
+      .then((responses) => {
         for (let index = 0; index < listeners.length; index++) {
-          listeners[index]!.onResponse(answers[index] ?? "failed");
+          listeners[index]!.onResponse(responses[index] ?? "failed");
         }
       });
-    if (bytes.length > KEPT_BYTES_MAX) outgoing.body = new ByteWriter();
+    if (bytes.length > POOLED_BYTES_MAX) outgoing.body = new ByteWriter();
     else body.clear();
   }
 }
 
 interface Outgoing {
-  /** Requests, one after the other. */
+  /** The concatenated appends. */
   body: ByteWriter;
   readonly listeners: ReplicateListener[];
   readonly flush: () => void;
@@ -423,7 +426,7 @@ function failRead(error: Error): never {
   throw new RemoteCorruptionError(error.message, { cause: error });
 }
 
-/** What recovery and repair ask of all replicas, this node's own included. */
+/** Routes the requests of recovery and repair to the local replica or to remote ones. */
 export function recoveryLink(
   nodeId: number,
   others: ReplicaCalls,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
-import { placed } from "../../tests/helpers/replication/mod.ts";
+import { located } from "../../tests/helpers/replication/mod.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
@@ -13,9 +13,9 @@ import type {
 import type { Segments } from "./leader/mod.ts";
 import { ReplicaCalls, serveReplicas } from "./replica_calls.ts";
 
-/** Sends to a node. Each replica takes all, except those of `refusing` and `full`. */
+/** Sends to a node whose replicas accept everything, except those in `rejecting` and `full`. */
 function setUp() {
-  /** For each call: partition, position and number of records of each message. */
+  /** For each request: the partition, position and record count of each append. */
   const calls: string[][] = [];
   const append = (
     _from: number,
@@ -26,10 +26,10 @@ function setUp() {
     calls.at(-1)!.push(`${target.topic} ${position} ${batch.count}`);
     const end = position + batch.count;
     if (target.topic === "full") return listener.onResponse("failed");
-    const answer: ReplicateResponse = target.topic === "refusing"
-      ? "refused"
+    const response: ReplicateResponse = target.topic === "rejecting"
+      ? "rejected"
       : { end, durable: end };
-    queueMicrotask(() => listener.onResponse(answer));
+    queueMicrotask(() => listener.onResponse(response));
   };
   const clock = {} as Clock;
   const endpoints = serveReplicas(fake<Segments>({ replicas: { append } }), clock);
@@ -38,33 +38,33 @@ function setUp() {
     return endpoints;
   }) as Peers;
   const others = new ReplicaCalls({ clock, peers });
-  const answers: Record<string, ReplicateResponse> = {};
+  const responses: Record<string, ReplicateResponse> = {};
   const send = (partition: string, position: number, ...entries: string[]) =>
-    others.send(2, { topic: partition, index: 0, segment: 1 }, placed(position, ...entries), {
-      onResponse: (answer) => answers[`${partition} ${position}`] = answer,
+    others.send(2, { topic: partition, index: 0, segment: 1 }, located(position, ...entries), {
+      onResponse: (response) => responses[`${partition} ${position}`] = response,
     });
-  return { answers, calls, send };
+  return { responses, calls, send };
 }
 
 const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-Deno.test("ReplicaCalls sends the records of many segments in one call, and each gets its own answer", async () => {
-  const { answers, calls, send } = setUp();
+Deno.test("ReplicaCalls sends the appends of many segments in one request, each with its own result", async () => {
+  const { responses, calls, send } = setUp();
   send("a", 0, "1", "2");
-  send("refusing", 5, "x");
+  send("rejecting", 5, "x");
   send("full", 0, "x");
   send("a", 2, "3");
   await turn();
-  assert.deepEqual(calls, [["a 0 2", "refusing 5 1", "full 0 1", "a 2 1"]]);
-  assert.deepEqual(answers, {
+  assert.deepEqual(calls, [["a 0 2", "rejecting 5 1", "full 0 1", "a 2 1"]]);
+  assert.deepEqual(responses, {
     "a 0": { end: 2, durable: 2 },
-    "refusing 5": "refused",
+    "rejecting 5": "rejected",
     "full 0": "failed",
     "a 2": { end: 3, durable: 3 },
   });
 });
 
-Deno.test("ReplicaCalls divides what is too much for one call, and keeps the order", async () => {
+Deno.test("ReplicaCalls splits appends that exceed one request, and preserves their order", async () => {
   const { calls, send } = setUp();
   const long = "x".repeat(700_000);
   send("a", 0, "1");
@@ -76,13 +76,13 @@ Deno.test("ReplicaCalls divides what is too much for one call, and keeps the ord
   assert.deepEqual(calls, [["a 0 1", "b 0 1", "a 1 1"], ["b 1 1", "a 2 1"]]);
 });
 
-Deno.test("ReplicaCalls gives each segment its own answer after a very long record", async () => {
-  const { answers, send } = setUp();
+Deno.test("ReplicaCalls returns each segment's own result after a very large record", async () => {
+  const { responses, send } = setUp();
   send("a", 0, "x".repeat(3_000_000));
   send("b", 0, "1");
   send("c", 7, "1");
   await turn();
-  assert.deepEqual(answers, {
+  assert.deepEqual(responses, {
     "a 0": { end: 1, durable: 1 },
     "b 0": { end: 1, durable: 1 },
     "c 7": { end: 8, durable: 8 },

@@ -18,7 +18,7 @@ const UNVERIFIED_MS_MAX = 36 * 3_600_000;
 /** A rolling restart counts as complete when every node has been up for this time, in milliseconds. */
 const RESTART_PAUSE_MS_MAX = 3_600_000;
 const NAMED_MAX = 3;
-const SEE = 'See "When the backup fails" in OPERATIONS.md';
+const RUNBOOKS = "docs/operating/runbooks";
 const MANIFEST_ADVICE =
   "Any copy of a manifest works, because its name ends with its SHA-256. Its segments' objects are retained meanwhile. " +
   "If no copy exists, delete the affected and all older messages: walrus cli trim <partition> <last offset + 1>. ";
@@ -55,7 +55,11 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
   if (byUrl.size === 1) {
     const warnings = new Set(nodes.flatMap(({ warnings }) => warnings));
     const notes = [...warnings].map((warning): ClusterProblem => (
-      { severity: "note", text: `bucket configuration: ${warning}`, advice: SEE }
+      {
+        severity: "note",
+        text: `bucket configuration: ${warning}`,
+        advice: "See docs/operating/buckets.md",
+      }
     ));
     return [...own, ...sharingProblems(nodes), ...progressProblems(newestOf(statuses)), ...notes];
   }
@@ -105,13 +109,13 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       severity: "error",
       text: `the backup has stopped: ${error}`,
       advice: "On the original cluster, run: walrus cli new-backup-folder. " +
-        `Start clones of its hosts without --bucket. ${SEE}`,
+        `Start clones of its hosts without --bucket. See ${RUNBOOKS}/backup-conflict.md`,
     });
   } else if (report.backupLagMs > report.lagThresholdMs) {
     problems.push({
       severity: "warning",
       text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
-      advice: `Newer messages exist only on the nodes' disks. ${SEE}`,
+      advice: `Newer messages exist only on the nodes' disks. See ${RUNBOOKS}/backup-lag.md`,
     });
   } else if (report.restorePointMs === null) {
     problems.push({
@@ -125,13 +129,15 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       severity: "error",
       text: `the latest restore point is corrupt: ${damage}`,
       advice:
-        `The cluster repairs it from local replicas. Find out what deletes or modifies objects in the bucket. ${SEE}`,
+        "The cluster repairs it from local replicas. Find out what deletes or modifies objects in the bucket. " +
+        `See ${RUNBOOKS}/restore-point-corrupt.md`,
     });
   } else if (report.unverifiedMs > UNVERIFIED_MS_MAX && problems.length + missing.length === 0) {
     problems.push({
       severity: "warning",
       text: `the backup has not been verified for ${spanText(report.unverifiedMs)}`,
-      advice: `Verify it now: walrus verify --from ${report.url}. ${SEE}`,
+      advice:
+        `Verify it now: walrus verify --from ${report.url}. See ${RUNBOOKS}/backup-unverified.md`,
     });
   }
   if (missing.length > 0) {
@@ -141,7 +147,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     const hasManifest = missing.some((name) => name.includes("/manifests/"));
     const advice = `Restore them from earlier object versions or from the archive tier. ${
       hasManifest ? MANIFEST_ADVICE : ""
-    }${SEE}`;
+    }See ${RUNBOOKS}/bucket-objects-missing.md`;
     problems.push({ severity: "error", text, advice });
   }
   if (silent.length > 0) {

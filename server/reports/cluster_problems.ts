@@ -88,7 +88,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
     });
   }
   const voters = targetVoters(nodes);
-  for (const { holds, id, isDraining, isDeclaredLost, isLive, leads, role } of nodes) {
+  for (const { replicaCount, id, isDraining, isDeclaredLost, isLive, leaderCount, role } of nodes) {
     if (!isLive) {
       problems.push({
         severity: "error",
@@ -101,7 +101,8 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       const how = isDeclaredLost ? "being removed, and was declared lost" : "being removed";
       problems.push({
         severity: "warning",
-        text: `node ${id} is ${how}: it still leads ${leads} partitions and has ${holds} replicas`,
+        text:
+          `node ${id} is ${how}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
         advice: "Wait while they move to other nodes. The node leaves the cluster when it is empty",
       });
     }
@@ -277,7 +278,7 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
     ({ isFull, problem, queue, topic }): ClusterProblem[] => {
       if (problem !== null) {
         const text = `${topic}: queue ${queue}: ${problem}`;
-        return [{ severity: "note", text, advice: 'See "Jobs wait in a queue" in OPERATIONS.md' }];
+        return [{ severity: "note", text, advice: "See docs/operating/runbooks/queue-blocked.md" }];
       }
       const text =
         `${topic}: queue ${queue} has too many delayed messages, and delivers no newer ones`;

@@ -12,7 +12,13 @@ function node(
   more: Partial<NodeReport> = {},
 ): NodeReport {
   const addresses = { raftAddress: "h:1", address: "h:2" };
-  const well = { role: "voter", isLive: true, isDraining: false, leads: 0, holds: 2 } as const;
+  const well = {
+    role: "voter",
+    isLive: true,
+    isDraining: false,
+    leaderCount: 0,
+    replicaCount: 2,
+  } as const;
   return { id, ...addresses, ...well, zone: null, machine: null, isDeclaredLost: false, ...more };
 }
 

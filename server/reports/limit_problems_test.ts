@@ -102,7 +102,7 @@ Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async
     });
     if (id % 2 === 0) continue;
     users.byName.set(name, { name, credentials: [], quota: NO_QUOTA, version: 1 });
-    users.rights.set(name, new Array(15));
+    users.acls.set(name, new Array(15));
   }
   const problems = await problemsOf(metadataMetrics(() => state, 2 ** 32));
   assert.deepEqual(

@@ -15,7 +15,7 @@ export function nodesReport(
   raft: RaftStatus,
   { isLive, listener }: { isLive: (node: number) => boolean; listener: number },
 ): NodeReport[] {
-  const { leads, holds } = countSegments(state);
+  const { leaderCount, replicaCount } = countSegments(state);
   return [...state.nodes.values()].sort((a, b) => a.id - b.id).map((node) => ({
     id: node.id,
     address: formatAddress(clientAddressOf(node, listener)),
@@ -26,20 +26,24 @@ export function nodesReport(
     isLive: isLive(node.id),
     isDraining: state.draining.has(node.id),
     isDeclaredLost: state.declaredLost.has(node.id),
-    leads: leads.get(node.id) ?? 0,
-    holds: holds.get(node.id) ?? 0,
+    leaderCount: leaderCount.get(node.id) ?? 0,
+    replicaCount: replicaCount.get(node.id) ?? 0,
   }));
 }
 
-function countSegments(state: MetadataState): Record<"leads" | "holds", Map<number, number>> {
-  const leads = new Map<number, number>();
-  const holds = new Map<number, number>();
+function countSegments(
+  state: MetadataState,
+): Record<"leaderCount" | "replicaCount", Map<number, number>> {
+  const leaderCount = new Map<number, number>();
+  const replicaCount = new Map<number, number>();
   const count = (map: Map<number, number>, id: number) => map.set(id, (map.get(id) ?? 0) + 1);
   for (const partition of state.partitions.values()) {
-    count(leads, openSegmentOf(partition).leader);
-    for (const segment of partition.segments) for (const id of segment.replicas) count(holds, id);
+    count(leaderCount, openSegmentOf(partition).leader);
+    for (const segment of partition.segments) {
+      for (const id of segment.replicas) count(replicaCount, id);
+    }
   }
-  return { leads, holds };
+  return { leaderCount, replicaCount };
 }
 
 function roleOf(id: number, raft: RaftStatus): NodeReport["role"] {

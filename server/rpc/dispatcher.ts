@@ -87,7 +87,7 @@ export class RpcDispatcher {
  * it could overwrite the log, and with a forged rollback counter it could lock that member out permanently.
  *
  * ⛔ A member must not join, because joining reveals the cluster secret and the request may be relayed by an attacker.
- * A one-shot connection does not name its target node, so any process at the address can relay the handshake (D47).
+ * A one-shot connection does not name its target node, so any process at the address can relay the handshake.
  */
 function mustAllowNonMember(
   { clusterId, nodeId }: Caller,

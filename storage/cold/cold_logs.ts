@@ -1,5 +1,5 @@
 /**
- * Moves sealed logs from the checkpoint to the cold list (docs/internals/storage.md).
+ * Moves sealed logs from the checkpoint to the cold list (docs/internals/cold-logs.md).
  *
  * A cold record is just another encoding of a log's image. A checkpoint has one live bit per record, and recovery
  * treats a live record like an image in the checkpoint, so the journal's rules also apply to cold logs. A deletion is a
@@ -160,7 +160,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   /** ⛔ Call before modifying a log, with its extents loaded. Otherwise checkpoints would reference a stale record. */
-  thaw(log: LogState): void {
+  makeWarm(log: LogState): void {
     if (log.cold !== null) {
       this.#setLive(log.cold, false);
       this.#liveBytes -= log.cold.lengthBytes;
@@ -182,9 +182,9 @@ export class ColdLogs implements ColdStorage {
     // ⛔ Clear the bit immediately, because the next checkpoint may contain a new log with the same name.
     this.#setLive(log.cold!, false);
     try {
-      await this.withExtents(log, () => Promise.resolve(this.thaw(log)));
+      await this.withExtents(log, () => Promise.resolve(this.makeWarm(log)));
     } catch (error) {
-      this.thaw(log);
+      this.makeWarm(log);
       this.#losses.total++;
       const text =
         "failed to load a deleted log; its space is freed when the cold list is rewritten";
@@ -234,10 +234,10 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  #enlist(log: LogState, place: ColdLocation): void {
-    log.cold = place;
-    this.#setLive(place, !log.isClosed);
-    this.#liveBytes += place.lengthBytes;
+  #enlist(log: LogState, location: ColdLocation): void {
+    log.cold = location;
+    this.#setLive(location, !log.isClosed);
+    this.#liveBytes += location.lengthBytes;
     this.#cold.add(log);
     this.warm.delete(log);
   }
@@ -338,7 +338,7 @@ export class ColdLogs implements ColdStorage {
     if (keptBytes < length) {
       const rest: ByteRange = { file, start: start + keptBytes, length: length - keptBytes };
       tail.sizeBytes = keptBytes;
-      this.#retire(() => files.give(rest));
+      this.#retire(() => files.release(rest));
     }
     for (const extent of log.extents) {
       const gapBytes = gapBehind(extent);
@@ -348,13 +348,13 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  #makeCold(log: LogState, place: ColdLocation): void {
+  #makeCold(log: LogState, location: ColdLocation): void {
     for (const { file, range, start, usedBytes } of log.extents) {
       // The extent's frames are synced, and have overwritten any stale data in this range.
       file.markErased(start, start + usedBytes);
-      file.cold.give(start, start + range.length);
+      file.cold.release(start, start + range.length);
     }
-    this.#enlist(log, place);
+    this.#enlist(log, location);
     this.#sealed.delete(log);
     this.#loaded.add(log);
   }
@@ -377,7 +377,7 @@ export class ColdLogs implements ColdStorage {
       const places = await this.#copyRecords(list, { lost, pause });
       this.#live.fill(0);
       this.#liveBytes = 0;
-      for (const [log, place] of places) if (log.cold !== null) this.#enlist(log, place);
+      for (const [log, location] of places) if (log.cold !== null) this.#enlist(log, location);
       this.#list = list;
     } catch (error) {
       this.#rewriteAtMs = clock.nowMs() + REWRITE_RETRY_MS;
@@ -392,7 +392,7 @@ export class ColdLogs implements ColdStorage {
       const ranges = lost.take();
       this.#losses.found = total;
       this.#retire(() => {
-        for (const range of ranges) files.give(range);
+        for (const range of ranges) files.release(range);
         this.#losses.freed = total;
       });
     }

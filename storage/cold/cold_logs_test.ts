@@ -20,7 +20,7 @@ import {
 import type { LogState } from "../writing/mod.ts";
 
 const KIB = 1024;
-/** No checkpoint is due by itself. */
+/** With these limits, no checkpoint is triggered automatically. */
 const LIMITS: StorageLimits = {
   ...TINY_LIMITS,
   fileBytesMin: 256 * KIB,
@@ -30,10 +30,10 @@ const LIMITS: StorageLimits = {
   checkpointEveryJournalBytes: 2 ** 30,
 };
 const RECORD_BYTES = 3000;
-/** More passes than a sealed log needs to become cold, and to give its rest back. */
+/** More passes than a sealed log needs to become cold and release its unused space. */
 const PASSES = 4;
 
-/** A store on a simulated drive, and the texts that each log must have. */
+/** A store on a simulated drive, and the expected contents of each log. */
 class Bench {
   readonly clock = new SimClock();
   readonly drive = new SimDrive({
@@ -53,7 +53,7 @@ class Bench {
   #beforeCheckpoint = () => {};
   #starts = 0;
 
-  /** A store with cold logs of these names. */
+  /** Creates a store with cold logs of the given names. */
   static async withCold(...names: string[]): Promise<Bench> {
     const bench = new Bench();
     await bench.open();
@@ -67,7 +67,7 @@ class Bench {
     return this.drive.names().filter((name) => coldFileGeneration(name) !== null);
   }
 
-  /** The power fails first, and all unsynced writes are lost. */
+  /** Simulates a power loss that drops all unsynced writes, and reopens the store. */
   async open(): Promise<void> {
     this.drive.crash("lost");
     const random = new SeededRandom(++this.#starts), disk = this.#watch(this.drive.mount());
@@ -103,7 +103,7 @@ class Bench {
     return this.store.delete(name);
   }
 
-  /** Overwrites all space that looks free, and then compares all logs. */
+  /** Overwrites all free space, and then verifies all logs. */
   async mustHaveAll(): Promise<void> {
     await this.append("filler", 20, 12_000);
     assert.deepEqual(this.store.list().map(({ name }) => name), [...this.texts.keys()]);
@@ -125,7 +125,7 @@ class Bench {
     for (const file of this.coldFiles) this.drive.flipBit(file, offset + 30, 0);
   }
 
-  /** Whether any file has a record of the log. */
+  /** Returns whether any file contains a record of the log. */
   hasBytesOf(name: string): boolean {
     const { drive } = this;
     return drive.names().some((file) => Buffer.from(drive.copyFile(file)).includes(`<${name} `));
@@ -138,7 +138,7 @@ class Bench {
     this.drive.flipBit(CHECKPOINT_NAMES[a! > b! ? 0 : 1], 20, 0);
   }
 
-  /** Runs passes until `isDone` is true after a checkpoint, and ends the process there. */
+  /** Runs passes until `isDone` returns true after a checkpoint, and kills the process at that point. */
   async killAfterCheckpoint(isDone: () => boolean): Promise<void> {
     const killed = Promise.withResolvers<boolean>();
     this.afterCheckpoint = () => {
@@ -150,7 +150,7 @@ class Bench {
         this.drive.kill();
         killed.resolve(true);
       };
-      // After the store has done what follows this checkpoint, and before the next one.
+      // Stop after this checkpoint's follow-up work, and before the next checkpoint.
       const timer = this.clock.after(1, kill);
     };
     const passes = async () => {
@@ -186,7 +186,7 @@ class Bench {
   }
 }
 
-Deno.test("Log.seal() takes a log out of checkpoints and memory, and keeps its records", async () => {
+Deno.test("Log.seal() removes a log from checkpoints and memory, and retains its records", async () => {
   const bench = await Bench.withCold("a"), { checkpointBytes } = bench.store.stats;
   const names = ["b", "c", "d", "e", "f"];
   for (const name of names) await bench.append(name, 12);
@@ -201,7 +201,7 @@ Deno.test("Log.seal() takes a log out of checkpoints and memory, and keeps its r
   assert.deepEqual([report.logs.length, report.bad, report.badIndex], [6, [], null]);
 });
 
-Deno.test("A cold log gives back the rest of its last extent only when neither checkpoint names it", async () => {
+Deno.test("A cold log releases the end of its last extent only when neither checkpoint references it", async () => {
   const bench = await Bench.withCold();
   await bench.append("a", 5);
   await bench.settle(bench.log("a").syncToExtents());
@@ -214,9 +214,9 @@ Deno.test("A cold log gives back the rest of its last extent only when neither c
   assert.deepEqual(isFree, [false, false, true]);
 });
 
-Deno.test("A cold log takes the short gaps behind its extents", async () => {
+Deno.test("A cold log absorbs small gaps after its extents", async () => {
   const bench = await Bench.withCold();
-  // Each gap is the first extent of a log that is deleted.
+  // Each gap is the first extent of a deleted log.
   for (let round = 0; round < 4; round++) {
     await bench.append("a", 4);
     await bench.append(`gap ${round}`, 1, 2100);
@@ -229,13 +229,13 @@ Deno.test("A cold log takes the short gaps behind its extents", async () => {
       return free?.start === start + length && free.length === 4 * KIB;
     }).length;
   assert.ok(gaps() > 0);
-  bench.log("a").users++; // it keeps its extents
+  bench.log("a").users++; // Pins its extents in memory.
   await bench.freeze("a");
   assert.equal(gaps(), 0);
   await bench.mustRestart();
 });
 
-Deno.test("A checkpoint leaves a log out only when its cold record is durable", async () => {
+Deno.test("A checkpoint omits a log only when its cold record is durable", async () => {
   const bench = await Bench.withCold("a");
   await bench.append("b", 7);
   bench.log("b").seal();
@@ -248,7 +248,7 @@ Deno.test("A checkpoint leaves a log out only when its cold record is durable", 
   await bench.mustRestart();
 });
 
-Deno.test("A sealed log stays in the checkpoint while the cold list has no room", async () => {
+Deno.test("A sealed log stays in the checkpoint while there is no space for the cold list", async () => {
   const bench = await Bench.withCold("a"), outcomes: boolean[] = [];
   bench.store.observeColdList((writing) =>
     writing.then(() => outcomes.push(true), () => outcomes.push(false))
@@ -264,7 +264,7 @@ Deno.test("A sealed log stays in the checkpoint while the cold list has no room"
   await bench.mustRestart();
 });
 
-Deno.test("A cold log can be cut, trimmed and deleted, whichever checkpoint a start uses", async () => {
+Deno.test("A cold log can be truncated, trimmed and deleted, whichever checkpoint recovery uses", async () => {
   for (const when of ["at once", "after checkpoints", "from the older checkpoint"]) {
     const bench = await Bench.withCold("cut", "trimmed", "deleted", "kept");
     await bench.open();
@@ -281,7 +281,7 @@ Deno.test("A cold log can be cut, trimmed and deleted, whichever checkpoint a st
   }
 });
 
-Deno.test("A log that is cut while its cold record is written stays in the checkpoint", async () => {
+Deno.test("A log that is truncated while its cold record is written stays in the checkpoint", async () => {
   const bench = await Bench.withCold("a");
   await bench.append("b", 7);
   bench.beforeColdWrite = () => bench.log("b").truncateTail(2);
@@ -290,12 +290,12 @@ Deno.test("A log that is cut while its cold record is written stays in the check
   await bench.mustRestart();
 });
 
-Deno.test("A log that gets an extent after a checkpoint's mark stays in that checkpoint", async () => {
+Deno.test("A log that gains an extent after the checkpoint mark stays in that checkpoint", async () => {
   const bench = await Bench.withCold("a");
   await bench.append("b", 3, 60);
   assert.equal(bench.log("b").extents.length, 0, "only the journal has its records");
   bench.log("b").seal();
-  // The checkpoint's mark makes the records move, and these syncs make them durable at once.
+  // The checkpoint mark triggers the move, and these syncs make the moved records durable immediately.
   let isSyncing = true;
   void (async () => {
     while (isSyncing) await bench.store.create(`${bench.clock.nowMs()}`).sync();
@@ -308,7 +308,7 @@ Deno.test("A log that gets an extent after a checkpoint's mark stays in that che
   assert.equal(bench.log("b").extents.length, 1);
 });
 
-Deno.test("A cold log's damage is in the next checkpoint", async () => {
+Deno.test("Corruption in a cold log is recorded in the next checkpoint", async () => {
   const bench = await Bench.withCold("a", "b");
   bench.log("a").users++;
   await bench.settle(bench.log("a").read(0, { maxBytes: 1 }));
@@ -324,7 +324,7 @@ Deno.test("A cold log's damage is in the next checkpoint", async () => {
   assert.equal(last?.count, 1, "its other records can be read");
 });
 
-Deno.test("A cold log keeps its frame index when its extents are unloaded", async () => {
+Deno.test("A cold log retains its frame index when its extents are unloaded", async () => {
   const bench = await Bench.withCold("a", "b");
   await bench.open();
   const bytesToRead = async (name: string) => {
@@ -356,7 +356,7 @@ Deno.test("A sealed log becomes cold only when the deleted data in its extents i
   }
 });
 
-Deno.test("The cold list is rewritten when half is dead, and the old one stays for the older checkpoint", async () => {
+Deno.test("The cold list is rewritten when half is dead, and the old one is retained for the older checkpoint", async () => {
   const bench = await Bench.withCold("a", "b", "c", "d"), before = bench.coldFiles;
   for (const name of ["a", "b", "c"]) await bench.settle(bench.delete(name));
   await bench.killAfterCheckpoint(() => bench.coldFiles.length > 2);
@@ -368,12 +368,12 @@ Deno.test("The cold list is rewritten when half is dead, and the old one stays f
   await bench.mustRestart();
 });
 
-Deno.test("The cold list survives damage in one copy of each record, and is repaired", async () => {
+Deno.test("The cold list survives corruption in one copy of each record, and is repaired", async () => {
   const damages: ((drive: SimDrive, files: string[]) => void)[] = [
     (drive, [a]) => drive.loseFile(a!),
     (drive, [, b]) => drive.cutFile(b!, 100),
     (drive, [a]) => drive.fail({ op: "read", code: "Io", file: a!, times: 1000 }),
-    // The length of the first record, and the extents of the last one.
+    // Corrupt the length of the first record and the extents of the last one.
     (drive, [a, b]) => {
       drive.flipBit(a!, 17, 3);
       drive.flipBit(b!, drive.copyFile(b!).length - 100, 0);
@@ -392,7 +392,7 @@ Deno.test("The cold list survives damage in one copy of each record, and is repa
   }
 });
 
-Deno.test("A start drops only the log whose cold record is corrupt in both copies, and erases it", async () => {
+Deno.test("Recovery drops and erases only the log whose cold record is corrupt in both copies", async () => {
   for (const lost of ["a", "c"]) {
     const bench = await Bench.withCold("a", "b", "c");
     bench.corruptRecord(lost);
@@ -407,7 +407,7 @@ Deno.test("A start drops only the log whose cold record is corrupt in both copie
   }
 });
 
-Deno.test("A store doesn't open if a corrupt cold record may come back, and changes nothing", async () => {
+Deno.test("A store refuses to open, and changes nothing, if a cold record's corruption may be transient", async () => {
   const bench = await Bench.withCold("a", "b", "c"), { coldFiles: [a, b], drive } = bench;
   const content = () => drive.names().map((name) => drive.copyFile(name));
   const mustRefuse = async () => {
@@ -428,7 +428,7 @@ Deno.test("A store doesn't open if a corrupt cold record may come back, and chan
   await bench.mustRestart();
 });
 
-Deno.test("A store doesn't open if more cold records are corrupt than one block holds", async () => {
+Deno.test("A store refuses to open if more cold records are corrupt than fit into one block", async () => {
   const bench = await Bench.withCold(), names = Array.from({ length: 65 }, (_, i) => `${i}`);
   for (const name of names) await bench.append(name, 1, 60);
   await bench.freeze(...names);
@@ -436,7 +436,7 @@ Deno.test("A store doesn't open if more cold records are corrupt than one block 
   await assert.rejects(bench.open(), /corrupt in both/);
 });
 
-Deno.test("A store doesn't open without a file that has only cold logs", async () => {
+Deno.test("A store refuses to open without a file that contains only cold logs", async () => {
   const bench = await Bench.withCold();
   await bench.append("a", 60, 12_000);
   await bench.freeze("a");
@@ -448,19 +448,19 @@ Deno.test("A store doesn't open without a file that has only cold logs", async (
   await bench.mustRestart();
 });
 
-Deno.test("A cold log is damaged as a whole while its record can't be read", async () => {
+Deno.test("An entire cold log is reported as corrupt while its record is unreadable", async () => {
   const bench = await Bench.withCold("a", "b");
   await bench.open();
   const log = bench.log("a"), read = () => bench.settle(log.read(0, { maxBytes: 1 }));
   bench.corruptRecord("a");
   await assert.rejects(read(), CorruptionError);
   assert.deepEqual(log.damage.map((range) => [range.firstPosition, range.endPosition]), [[0, 7]]);
-  bench.corruptRecord("a"); // the bit flips back
+  bench.corruptRecord("a"); // Flips the bit back.
   await read();
   assert.deepEqual(log.damage, []);
 });
 
-Deno.test("A rewrite of the cold list takes a corrupt record from memory, or reports its log as damaged", async () => {
+Deno.test("A cold list rewrite restores a corrupt record from memory, or reports its log as corrupt", async () => {
   const bench = await Bench.withCold("loaded", "unloaded", "found");
   await bench.open();
   bench.log("loaded").users++;
@@ -476,7 +476,7 @@ Deno.test("A rewrite of the cold list takes a corrupt record from memory, or rep
   await bench.mustRestart();
 });
 
-Deno.test("The space of a deleted cold log is freed and erased, also if its record can't be read", async () => {
+Deno.test("The space of a deleted cold log is freed and erased, even if its record is unreadable", async () => {
   const faults = [
     (bench: Bench) => bench.corruptRecord("a"),
     ({ coldFiles, drive }: Bench) => {
@@ -491,7 +491,7 @@ Deno.test("The space of a deleted cold log is freed and erased, also if its reco
     fault(bench);
     await bench.settle(bench.delete("a"));
     bench.drive.clearFaults();
-    // These leave the list while it is rewritten. Their space is not lost.
+    // These logs leave the list during the rewrite. Their space must not leak.
     bench.beforeColdRead = async () => {
       bench.beforeColdRead = null;
       await Promise.all([bench.log("cut").truncateTail(6), bench.delete("deleted")]);
@@ -504,7 +504,7 @@ Deno.test("The space of a deleted cold log is freed and erased, also if its reco
   }
 });
 
-Deno.test("A checkpoint looks at no cold log", async () => {
+Deno.test("A checkpoint does not visit cold logs", async () => {
   const bench = await Bench.withCold("a"), { cold } = bench.log("a");
   let looks = 0;
   Object.defineProperty(bench.log("a"), "cold", { get: () => (looks++, cold) });
@@ -513,7 +513,7 @@ Deno.test("A checkpoint looks at no cold log", async () => {
   assert.deepEqual([bench.store.stats.coldLogs, looks], [2, 0]);
 });
 
-Deno.test("A checkpoint has only the new log of a name whose cold log is being deleted", async () => {
+Deno.test("A checkpoint contains only the new log if a cold log of the same name is being deleted", async () => {
   const bench = await Bench.withCold("a");
   await bench.open();
   bench.beforeColdRead = () => new Promise(() => {});
@@ -525,7 +525,7 @@ Deno.test("A checkpoint has only the new log of a name whose cold log is being d
   await bench.mustRestart();
 });
 
-Deno.test("An idle store repeats a failed rewrite of the cold list, and reports its success", async () => {
+Deno.test("An idle store retries a failed rewrite of the cold list, and reports its success", async () => {
   const bench = await Bench.withCold("a", "b", "c", "d"), outcomes: boolean[] = [];
   bench.store.observeColdList((writing) =>
     writing.then(() => outcomes.push(true), () => outcomes.push(false))
@@ -533,7 +533,7 @@ Deno.test("An idle store repeats a failed rewrite of the cold list, and reports 
   bench.drive.fail({ op: "allocate", code: "NoSpace", file: "cold-00000002-a" });
   for (const name of ["a", "b", "c"]) await bench.settle(bench.delete(name));
   await bench.freeze();
-  // This one is appended to the old list, while the rewrite waits.
+  // This log is appended to the old list while the rewrite is in backoff.
   await bench.append("e", 1);
   await bench.freeze("e");
   assert.deepEqual([outcomes, bench.store.stats.coldLogs], [[false], 2]);

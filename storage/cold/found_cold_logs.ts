@@ -74,7 +74,7 @@ export class FoundColdLogs {
   }
 
   /** Loads the extents of each log, which makes it warm. @throws {CorruptColdListError | DiskError} */
-  async thaw(logs: readonly LogImage[], onThawed?: (log: LogImage) => void): Promise<void> {
+  async makeWarm(logs: readonly LogImage[], onThawed?: (log: LogImage) => void): Promise<void> {
     if (logs.length === 0) return;
     await this.#withList(async (list) => {
       for (const log of logs) {
@@ -135,7 +135,7 @@ export class FoundColdLogs {
   readonly #take = (fileNumber: number, start: number, sizeBytes: number): void => {
     let space = this.#taken.get(fileNumber);
     if (space === undefined) this.#taken.set(fileNumber, space = new FreeSpace(0));
-    space.give(start, start + alignExtent(sizeBytes));
+    space.release(start, start + alignExtent(sizeBytes));
   };
 
   async #withList(work: (list: ColdList) => Promise<void>): Promise<void> {

@@ -22,7 +22,9 @@ export class LostSpace {
     this.#files = files;
     for (const { cold, number } of files.all()) {
       const space = new FreeSpace(0);
-      for (const { length, start } of cold.within(0, Infinity)) space.give(start, start + length);
+      for (const { length, start } of cold.within(0, Infinity)) {
+        space.release(start, start + length);
+      }
       this.#unnamed.set(number, space);
     }
   }

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { buildShim, openShim } from "../../ffi/mod.ts";
 import { type Crc32c, crc32cByTables } from "./crc32c.ts";
 
-/** The examples of RFC 3720, B.4, and the check value that every catalogue of CRCs gives. */
+/** The test vectors of RFC 3720, B.4, and the standard CRC check value. */
 const VECTORS: [string, Uint8Array, number][] = [
   ["32 zeroes", new Uint8Array(32), 0x8a9136aa],
   ["32 bytes of 0xff", new Uint8Array(32).fill(0xff), 0x62a8ab43],
@@ -22,7 +22,7 @@ const VECTORS: [string, Uint8Array, number][] = [
   ["nothing", new Uint8Array(0), 0],
 ];
 
-/** One bit at a time, like the definition. */
+/** A bitwise reference implementation. */
 function crc32cNaively(bytes: Uint8Array, start: number, end: number, seed: number): number {
   let crc = ~seed >>> 0;
   for (let at = start; at < end; at++) {
@@ -32,7 +32,7 @@ function crc32cNaively(bytes: Uint8Array, start: number, end: number, seed: numb
   return ~crc >>> 0;
 }
 
-/** These lengths reach every loop: bytes, words, short lanes (3 × 192), long lanes (3 × 2048), folding. */
+/** These lengths cover every loop: bytes, words, short lanes (3 × 192), long lanes (3 × 2048) and folding. */
 const BYTES = fc.uint8Array({ maxLength: 64 });
 const LONG = fc.tuple(fc.integer({ min: 0, max: 20_000 }), fc.integer()).map(([length, seed]) => {
   const bytes = new Uint8Array(length);
@@ -64,7 +64,7 @@ function checkBounds(crc32c: Crc32c): void {
   assert.throws(() => crc32c(new Uint8Array(4), 0, 5, 0), /Invariant broken/);
 }
 
-Deno.test("crc32cByTables() agrees with RFC 3720 and with the definition", () => {
+Deno.test("crc32cByTables() matches RFC 3720 and the reference implementation", () => {
   checkAll(crc32cByTables);
   checkBounds(crc32cByTables);
 });
@@ -73,7 +73,7 @@ const opened = await openShim();
 const reason = opened.ok ? "" : ` (skipped: ${opened.reason})`;
 
 Deno.test({
-  name: `Shim.crc32c() agrees with RFC 3720 and with the definition${reason}`,
+  name: `Shim.crc32c() matches RFC 3720 and the reference implementation${reason}`,
   ignore: !opened.ok,
   fn: async () => {
     const built = await buildShim();

@@ -10,7 +10,7 @@ import {
   splitRecords,
 } from "./record_batch.ts";
 
-/** A record as a test describes it. */
+/** The specification of a test record. */
 interface Described {
   kind: RecordKind;
   value: Uint8Array;
@@ -38,7 +38,7 @@ function build(records: readonly Described[]): RecordBatchBuilder {
   return builder;
 }
 
-function fetchOffsets({ kind, messages }: Described): number {
+function positionsOf({ kind, messages }: Described): number {
   return kind === "batch" || kind === "blank" ? messages : 1;
 }
 
@@ -47,13 +47,13 @@ function sumOf(records: readonly Described[], of: (record: Described) => number)
 }
 
 function offsetsOf(record: Described): number {
-  return record.kind === "control" ? 0 : fetchOffsets(record);
+  return record.kind === "control" ? 0 : positionsOf(record);
 }
 
-Deno.test("RecordReader gives back what RecordBatchBuilder packed, and all count the same", () => {
+Deno.test("RecordReader decodes what RecordBatchBuilder encoded, and all counts agree", () => {
   fc.assert(fc.property(RECORDS, (records) => {
     const batch = build(records);
-    const count = sumOf(records, fetchOffsets);
+    const count = sumOf(records, positionsOf);
     const entryCount = sumOf(records, offsetsOf);
     const payloadBytes = sumOf(records, ({ value }) => value.length);
     assert.deepEqual(countRecords(batch.bytes), { count, entryCount, payloadBytes });
@@ -69,7 +69,7 @@ Deno.test("RecordReader gives back what RecordBatchBuilder packed, and all count
       assert.deepEqual(reader.payload().slice(), value);
       const { isBatch, isBlank, isControl, positions, recordStart } = reader;
       const found = isControl ? "control" : isBatch ? "batch" : isBlank ? "blank" : "entry";
-      assert.deepEqual([found, positions, recordStart], [kind, fetchOffsets(record), end]);
+      assert.deepEqual([found, positions, recordStart], [kind, positionsOf(record), end]);
       assert.equal(reader.offsets, offsetsOf(record));
       assert.equal(reader.largestTimestampMs, isBatch || isBlank ? timestampMs : -1);
     }
@@ -77,7 +77,7 @@ Deno.test("RecordReader gives back what RecordBatchBuilder packed, and all count
   }));
 });
 
-Deno.test("RecordBatchBuilder keeps the bytes of entries and control records as they were", () => {
+Deno.test("RecordBatchBuilder preserves the encoding of entries and control records", () => {
   const builder = new RecordBatchBuilder();
   builder.add(Uint8Array.of(7, 8));
   builder.add(Uint8Array.of(9), 0, 1, "control");
@@ -90,7 +90,7 @@ Deno.test("splitRecords() splits between any two records and never inside a batc
     const index = Math.min(seed, records.length);
     const first = records.slice(0, index);
     const rest = records.slice(index);
-    const { before, after } = splitRecords(batch, sumOf(first, fetchOffsets));
+    const { before, after } = splitRecords(batch, sumOf(first, positionsOf));
     for (const [part, wanted] of [[before, first], [after, rest]] as const) {
       const { bytes, count, entryCount } = build(wanted);
       assert.deepEqual({ ...part, bytes: [...part.bytes] }, {
@@ -100,16 +100,16 @@ Deno.test("splitRecords() splits between any two records and never inside a batc
       });
     }
     const next = rest[0];
-    if (next === undefined || fetchOffsets(next) === 1) return;
-    assert.throws(() => splitRecords(batch, sumOf(first, fetchOffsets) + 1), /between two/);
+    if (next === undefined || positionsOf(next) === 1) return;
+    assert.throws(() => splitRecords(batch, sumOf(first, positionsOf) + 1), /record boundary/);
   }));
 });
 
-Deno.test("countRecords() refuses bytes that are no whole records", () => {
+Deno.test("countRecords() rejects incomplete records", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
     const counts = countRecords(bytes);
     if (counts === null) return;
-    const reader = new RecordReader(bytes); // throws if they are not whole
+    const reader = new RecordReader(bytes); // Throws on incomplete records.
     let positions = 0;
     while (reader.next()) positions += reader.positions;
     assert.equal(positions, counts.count);
@@ -126,7 +126,7 @@ Deno.test("countRecords() refuses bytes that are no whole records", () => {
     view.setUint32(4, messages, true);
     assert.notEqual(countRecords(bytes), null);
     const short = bytes.slice(0, 4 + 11);
-    short[0] = 11; // a whole record that has no room for its prefix
+    short[0] = 11; // A complete record that is too short for its prefix.
     assert.equal(countRecords(short), null);
   }
 });

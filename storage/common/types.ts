@@ -64,7 +64,7 @@ export interface LocatedFrames {
   readonly start: number;
   /** A frame that starts at or before `from`, and its location in the extent. No frame ends after `endLocation`. */
   readonly at: { position: number; offset: number; payload: number };
-  readonly place: number;
+  readonly location: number;
   readonly endLocation: number;
   /** The values that every frame must match. See `layout/frame.ts`. */
   readonly logId: number;
@@ -110,7 +110,7 @@ export interface Log {
   /**
    * False if acknowledged records may be missing: after corruption was detected, or after an unclean shutdown in a mode
    * other than `each` (unless the boot id shows that only the process crashed). See "uncertain replica" in
-   * docs/internals/replication.md.
+   * docs/internals/failover.md.
    */
   readonly certain: boolean;
   /** See {@link seal}. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { AdaptiveWait } from "./adaptive_wait.ts";
 
-/** A clock whose event loop turns only when the test says so. */
+/** A clock whose event loop turns are triggered manually. */
 class HandClock {
   atMs = 0;
   tasks: (() => void)[] = [];
@@ -15,14 +15,14 @@ class HandClock {
   }
 }
 
-/** How many of the next short commits are not waited for. */
+/** Returns the number of upcoming inline commits that skip the wait. */
 function skipped(wait: AdaptiveWait): number {
   let count = 0;
   while (!wait.mayWait()) count++;
   return count;
 }
 
-Deno.test("AdaptiveWait waits as long as commits end in time and the event loop is idle", async () => {
+Deno.test("AdaptiveWait waits as long as commits complete in time and the event loop is idle", async () => {
   const clock = new HandClock();
   const wait = new AdaptiveWait(clock);
   for (let commit = 0; commit < 100; commit++) {
@@ -32,7 +32,7 @@ Deno.test("AdaptiveWait waits as long as commits end in time and the event loop 
   }
 });
 
-Deno.test("AdaptiveWait gives the event loop a turn after some waits", async () => {
+Deno.test("AdaptiveWait yields to the event loop after several waits", async () => {
   const clock = new HandClock();
   const wait = new AdaptiveWait(clock);
   let rest: Promise<void> | null = null;
@@ -48,7 +48,7 @@ Deno.test("AdaptiveWait gives the event loop a turn after some waits", async () 
   assert.equal(wait.recordWait(true), null, "it counts from 0 again");
 });
 
-Deno.test("AdaptiveWait stops waiting after a slow commit, and tries again later", () => {
+Deno.test("AdaptiveWait stops waiting after a slow commit, and retries later", () => {
   const wait = new AdaptiveWait(new HandClock());
   assert(wait.mayWait());
   assert.equal(wait.recordWait(false), null);

@@ -8,7 +8,7 @@ const NAMES = Array.from({ length: OPEN_FILES_MAX + 20 }, (_, index) => `file-${
 
 for (const disableUring of [true, false]) {
   const backend = disableUring ? "file calls" : "the default backend";
-  Deno.test(`DescriptorPool closes only files that are synced, and opens them again (${backend})`, async () => {
+  Deno.test(`DescriptorPool closes only synced files, and reopens them (${backend})`, async () => {
     const directory = await Deno.makeTempDir({ prefix: "walrus_descriptors_" });
     for (const name of NAMES) Deno.writeTextFileSync(`${directory}/${name}`, `..${name}`);
     const disk = await openDisk({ directory, disableUring }), files: OpenFile[] = [];

@@ -8,7 +8,7 @@ const RANGES = [[0, 4096], [1, 1], [4095, 2], [5000, 2_500_000], [2_999_000, 500
 
 for (const skew of [0, 1]) {
   const how = skew === 0 ? "with direct reads" : "where direct reads are refused";
-  Deno.test(`directReaderOf() reads any range, also of what only the cache has, ${how}`, () =>
+  Deno.test(`directReaderOf() reads any range, including data that is only in the page cache, ${how}`, () =>
     inFolder(async (folder) => {
       const disk = await openDisk({ directory: `${folder}/disk` });
       const readFile = directReaderOf(folder, (n) => disk.newBuffer(n + skew).subarray(skew));

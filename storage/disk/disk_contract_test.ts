@@ -1,4 +1,4 @@
-/** Checks the promises of `world/disk.ts` on every kind of disk. */
+/** Checks the contract of `world/disk.ts` against every disk implementation. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type BuildResult, buildShim, Reactor } from "../../ffi/mod.ts";
@@ -48,15 +48,15 @@ async function whyNoUring(): Promise<string | null> {
 }
 
 const whyNot = await whyNoUring();
-/** With this shim every transfer takes many steps, as if each write and read were short. */
+/** This shim splits every transfer into many steps, to simulate short reads and writes. */
 const tinySteps = await buildShim({ defines: ["MAX_TRANSFER_BYTES=1000u"] });
-/** This shim uses direct writes wherever it can, from copies and in steps of one block. */
+/** This shim uses direct I/O wherever possible, through bounce buffers and one block at a time. */
 const tinyBlocks = await buildShim({
   defines: [
     "MAX_TRANSFER_BYTES=4096u",
     "SPLIT_BYTES_MIN=4096u",
     "SLOT_BYTES=8192u",
-    "DIRECT_PIECE_BYTES=8192u",
+    "DIRECT_CHUNK_BYTES=8192u",
   ],
 });
 /** With this shim `fallocate` fails as on ext2, NFS 3 and older ZFS. */
@@ -151,7 +151,7 @@ testDisks("punches a hole that reads as zeroes, and fills it again", async (disk
   const expected = new Uint8Array(3 * block).fill(7);
   await disk.commit([writeOf(file, 0, expected.slice())], [file]);
   const range = { file, fileOffset: block, length: block };
-  // Some file systems have no holes.
+  // Some file systems do not support holes.
   if (await disk.punchHole(range)) expected.fill(0, block, 2 * block);
   const read = { ...writeOf(file, 0, new Uint8Array(3 * block)), got: 0 };
   await disk.read([read]);
@@ -213,7 +213,7 @@ testDisks("opens, allocates, lists and removes files", async (disk) => {
   assert.deepEqual(await disk.list(), []);
 });
 
-testDisks("syncs files beside commits and reads", async (disk) => {
+testDisks("syncs files concurrently with commits and reads", async (disk) => {
   const files = await Promise.all(["a", "b"].map((name) => disk.open(name, { create: true })));
   for (const file of files) await disk.allocate(file, 10_000);
   const bytes = new Uint8Array(10_000).fill(7);
@@ -222,18 +222,18 @@ testDisks("syncs files beside commits and reads", async (disk) => {
     await disk.commit([writeOf(file, 0, bytes)], []);
     syncing.push(disk.sync(files));
   }
-  // Closing waits until nothing uses the file.
+  // Closing waits until the file is no longer in use.
   await Promise.all([...syncing, readAll(disk, files[0]!, 10_000), disk.closeFile(files[1]!)]);
 });
 
-testDisks("writes beside commits", async (disk) => {
+testDisks("writes concurrently with commits", async (disk) => {
   const files = await Promise.all(["a", "b"].map((name) => disk.open(name, { create: true })));
   for (const file of files) await disk.allocate(file, 20_000);
   const bytes = new Uint8Array(10_000);
   for (let at = 0; at < bytes.length; at++) bytes[at] = at % 251;
   for (let round = 0; round < 3; round++) {
     const writes = files.map((file) => writeOf(file, 10_000, bytes));
-    // Closing waits until nothing uses the file.
+    // Closing waits until the file is no longer in use.
     await Promise.all([
       disk.commit([writeOf(files[0]!, 0, bytes)], [files[0]!]),
       disk.write(writes),
@@ -341,7 +341,7 @@ testDisks("behaves like a plain array of bytes in random commits", async (disk) 
   });
   await fc.assert(
     fc.asyncProperty(fc.array(write, { maxLength: 6 }), async (writes) => {
-      // The writes of one commit have no order, so they must not overlap.
+      // The writes of one commit are unordered, so they must not overlap.
       let end = 0;
       const apart = writes.sort((x, y) => x.fileOffset - y.fileOffset).filter((write) => {
         if (write.fileOffset < end) return false;
@@ -393,23 +393,26 @@ testDisks("replaces small files, and reports missing ones", async (disk) => {
   assert.deepEqual(await disk.list(), [{ name: "meta", sizeBytes: 0 }]);
 });
 
-testDisks("keeps everything for the next process that opens the directory", async (disk, place) => {
-  const file = await disk.open("a", { create: true });
-  await disk.commit([writeOf(file, 10, encode("kept"))], [file]);
-  await disk.writeSmall("meta", encode("kept too"));
-  await disk.close();
-  const next = await place.open();
-  try {
-    const again = await next.open("a", { create: false });
-    assert.equal(again.sizeBytes, 14);
-    assert.deepEqual((await readAll(next, again, 99)).subarray(10), encode("kept"));
-    assert.deepEqual(await next.readSmall("meta"), encode("kept too"));
-  } finally {
-    await next.close();
-  }
-});
+testDisks(
+  "persists all data for the next process that opens the directory",
+  async (disk, place) => {
+    const file = await disk.open("a", { create: true });
+    await disk.commit([writeOf(file, 10, encode("kept"))], [file]);
+    await disk.writeSmall("meta", encode("kept too"));
+    await disk.close();
+    const next = await place.open();
+    try {
+      const again = await next.open("a", { create: false });
+      assert.equal(again.sizeBytes, 14);
+      assert.deepEqual((await readAll(next, again, 99)).subarray(10), encode("kept"));
+      assert.deepEqual(await next.readSmall("meta"), encode("kept too"));
+    } finally {
+      await next.close();
+    }
+  },
+);
 
-testDisks("refuses to create a file that exists, if it must be new", async (disk) => {
+testDisks("fails an exclusive create if the file exists", async (disk) => {
   const options = { create: true, mustBeNew: true };
   const file = await disk.open("a", options);
   await disk.commit([writeOf(file, 0, encode("old"))], [file]);
@@ -417,13 +420,13 @@ testDisks("refuses to create a file that exists, if it must be new", async (disk
   assert.equal((await disk.open("a", { create: true })).sizeBytes, 3);
 });
 
-testDisks("refuses a directory that is in use", async (disk, place) => {
+testDisks("rejects a directory that is in use", async (disk, place) => {
   await rejectsWith(place.open(), { op: "open", code: "Locked", file: "" });
   await disk.close();
   await (await place.open()).close();
 });
 
-testDisks("finishes a commit in flight before it is closed", async (disk, place) => {
+testDisks("completes an in-flight commit before it closes", async (disk, place) => {
   const file = await disk.open("a", { create: true });
   await disk.allocate(file, DIRECT_BLOCK_BYTES);
   const bytes = disk.newBuffer(DIRECT_BLOCK_BYTES).fill(7);
@@ -435,7 +438,7 @@ testDisks("finishes a commit in flight before it is closed", async (disk, place)
   await again.close();
 });
 
-testDisks("asserts that its callers keep the contract", async (disk) => {
+testDisks("asserts that its callers follow the contract", async (disk) => {
   const file = await disk.open("a", { create: true });
   const broken = { message: /Invariant broken/ };
   await assert.rejects(disk.commit([{ ...writeOf(file, 0, encode("x")), length: 2 }], []), broken);

@@ -1,4 +1,4 @@
-/** The real disks when system calls fail. The faults of the simulated disk are in `tests/sim/world/`. */
+/** Tests the real disks with failing system calls. The simulated disk's faults are in `tests/sim/world/`. */
 import assert from "node:assert/strict";
 import { statfs } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
@@ -98,8 +98,8 @@ function isDiskError(expected: Pick<DiskError, "op" | "code" | "file">) {
 }
 
 /**
- * Files that always fail, without root and also with io_uring. The process's own memory gives EIO, because
- * page 0 is missing. /dev/full gives ENOSPC. Neither can be synced.
+ * Files that always fail, without root and even with io_uring. The process's own memory returns EIO, because
+ * page 0 is unmapped. /dev/full returns ENOSPC. Neither can be synced.
  */
 const FAILING = [
   { name: "bad", target: "/proc/self/mem", code: "Io" },
@@ -122,7 +122,7 @@ testBackends(
                 { length: count },
                 (_, i) => writeOf(i === at ? failing : good, i * 9, encode("some data")),
               );
-              // The sync would give another error, so this also shows that it did not run.
+              // The sync would return a different error, so this also shows that it did not run.
               await assert.rejects(
                 disk.commit(writes, [failing, good]),
                 isDiskError({ op: "write", code, file: name }),
@@ -166,7 +166,7 @@ testBackends(
 );
 
 testBackends(
-  "takes no changes after a failed sync, whoever asked for it",
+  "rejects all changes after any failed sync",
   null,
   (backend) =>
     inTemporaryDirectory(async (directory) => {
@@ -232,7 +232,7 @@ testBackends(
 
 const whyNoDirect = BACKENDS[0].whyNot;
 Deno.test({
-  name: "Disk (io_uring) does not write to a file beside a commit that may bypass the cache" +
+  name: "Disk (io_uring) does not write to a file concurrently with a direct I/O commit" +
     (whyNoDirect === null ? "" : ` (skipped: ${whyNoDirect})`),
   ignore: whyNoDirect !== null,
   fn: () =>
@@ -253,7 +253,7 @@ Deno.test({
     ),
 });
 
-// Real files under strace, which makes system calls fail.
+// Real files under strace, which injects system call failures.
 
 const strace = await run("strace", "-qq", "-e", "trace=none", "true");
 const whyNoStrace = strace.ok ? null : "strace can't be used here";
@@ -263,7 +263,7 @@ const CHILD = fileURLToPath(
 
 const ALL_DONE = ["done", "done", "done", "done"];
 
-/** Runs the child under strace. Returns its output and the system calls that strace saw. */
+/** Runs the child under strace. Returns its output and the traced system calls. */
 async function runTraced(
   directory: string,
   options: { backend: string; writes: number; strace: string[] },
@@ -294,7 +294,7 @@ async function runTraced(
 }
 
 testBackends(
-  "reports EIO of a write, and does not sync then",
+  "reports EIO from a write, and skips the sync",
   whyNoStrace,
   (backend) =>
     Promise.all([0, 1, 2, 3].map((at) =>
@@ -310,7 +310,7 @@ testBackends(
 );
 
 testBackends(
-  "reports EIO of an fdatasync, and does not try again",
+  "reports EIO from fdatasync, and does not retry",
   whyNoStrace,
   (backend) =>
     Promise.all([0, 1, 2, 3].map((at) =>
@@ -346,8 +346,11 @@ for (const error of ["EINTR", "EAGAIN", "EBUSY"]) {
   });
 }
 
-const REFUSALS = { EPERM: /^io_uring is forbidden here/, ENOSYS: /^this kernel has no io_uring/ };
-for (const [error, reason] of Object.entries(REFUSALS)) {
+const REJECTIONS = {
+  EPERM: /^io_uring is not permitted/,
+  ENOSYS: /^this kernel does not support io_uring/,
+};
+for (const [error, reason] of Object.entries(REJECTIONS)) {
   Deno.test({
     name: `openDisk() falls back to file calls when io_uring_setup fails with ${error}` +
       (whyNoRing === null ? "" : ` (skipped: ${whyNoRing})`),
@@ -363,7 +366,7 @@ for (const [error, reason] of Object.entries(REFUSALS)) {
 }
 
 const prlimit = await run("prlimit", "--version");
-// Without the shim it takes Deno's signal listener, which may be installed too late for this child.
+// Without the shim, this relies on Deno's signal listener, which may be installed too late for this child.
 const whyNoPrlimit = prlimit.ok ? null : "there is no prlimit here";
 const whyNoLimit = whyNoPrlimit ?? BACKENDS[0].whyNot;
 /** Larger than any file that Deno itself writes when it starts. */
@@ -380,7 +383,7 @@ Deno.test({
         const disk = await openDisk(options);
         const open = [];
         try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}
-        fs.closeSync(open.pop()); // enough for the first one only
+        fs.closeSync(open.pop()); // Enough for only the first one.
         const codes = [];
         for (let i = 0; i < 3; i++) {
           const opening = disk.open("a", { create: true, mustBeNew: true });
@@ -440,20 +443,20 @@ Deno.test({
 
 Deno.test({
   ...skippable(
-    "Disk.writeSmall() without descriptors keeps the former file, and reports no failed sync",
+    "Disk.writeSmall() without free descriptors retains the old file, and reports no failed sync",
     whyNoPrlimit,
   ),
   fn: () =>
     inTemporaryDirectory(async (directory) => {
       const path = `${directory}/a`;
       await Deno.writeFile(path, Uint8Array.of(1));
-      // It opens all descriptors but `left`. One would do for the file, but not for its directory.
+      // The child uses all descriptors except `left`. One suffices for the file, but not also for its directory.
       const program = `
         import * as fs from "node:fs";
         import { SmallFiles } from ${JSON.stringify(import.meta.resolve("./small_files.ts"))};
         const owner = { mustTakeChanges: () => {}, recordFailure: (error) => error };
         const files = new SmallFiles(${JSON.stringify(directory)}, owner);
-        // Otherwise Deno may open its own descriptor for signals later, and panics if there is none.
+        // Otherwise Deno may open its signal descriptor later, and panics if none is available.
         const listener = () => {};
         Deno.addSignalListener("SIGUSR2", listener);
         Deno.removeSignalListener("SIGUSR2", listener);
@@ -516,8 +519,8 @@ async function withTmpfs(
 }
 
 /**
- * Waits up to two minutes until `isOver`. Another test's worker may be starting a child process, which has copies of
- * all open files until its exec. Meanwhile the file system is busy, and deleted files still take space.
+ * Waits up to two minutes for `isOver`. Another test's worker may be spawning a child, which holds copies of
+ * all descriptors until its exec. Until then, the file system is busy, and deleted files still use space.
  */
 async function whileChildrenStart(isOver: () => Promise<boolean>): Promise<void> {
   const start = performance.now();
@@ -528,7 +531,7 @@ async function unmount(directory: string): Promise<void> {
   let last = { ok: false, text: "" };
   await whileChildrenStart(async () => (last = await run("umount", directory)).ok);
   if (last.ok) return;
-  await run("umount", "--lazy", directory); // so that this error is reported, not that of the removal
+  await run("umount", "--lazy", directory); // Reports this error instead of the cleanup's.
   throw new Error(`umount ${directory}: ${last.text}`);
 }
 
@@ -545,7 +548,7 @@ async function must(command: string, ...args: string[]): Promise<void> {
 const whyNoTmpfs = await withTmpfs({ sizeKiB: 4096 }, () => Promise.resolve())
   .then(() => null, () => "a tmpfs can't be mounted here");
 testBackends(
-  "fails with NoSpace on a full disk, keeps its data, and works again later",
+  "fails with NoSpace on a full disk, retains its data, and recovers later",
   whyNoTmpfs,
   (backend) =>
     withTmpfs(
@@ -592,10 +595,10 @@ testBackends(
 
 const whyNoVolume = await FaultyVolume.whyNot();
 const shim = await buildShim();
-/** Without the shim, a disk writes zeroes to what it allocates. So later writes find their blocks. */
+/** Without the shim, a disk zero-fills the space that it allocates, so later writes need no new blocks. */
 const whyNoNewBlocks = whyNoVolume ?? (shim.ok ? null : shim.reason);
 
-/** Gives `check` a new disk on a {@link FaultyVolume}, with a file of 8 MiB that has no content yet. */
+/** Calls `check` with a new disk on a {@link FaultyVolume} that has an unwritten 8 MiB file. */
 function onVolume(
   backend: "io_uring" | "file",
   check: (disk: Disk, options: { file: DiskFile; volume: FaultyVolume }) => Promise<void>,
@@ -611,15 +614,15 @@ function onVolume(
   );
 }
 
-// The next try may want a shorter file, whose end would be somewhere in the middle.
+// A retry may request a shorter file, whose end would then be in the middle of this one.
 testBackends(
-  "leaves a file as long as it was if the sync of its last block finds no room",
+  "restores a file's length if the sync of its last block runs out of space",
   whyNoVolume,
   (backend) =>
     onVolume(backend, async (disk, { volume }) => {
       const file = await disk.open("b", { create: true });
       await volume.refuseNewBlocks();
-      // A few pages may still find room.
+      // A few pages may still fit.
       const tail = new Uint8Array(1 << 20).fill(7);
       await assert.rejects(disk.allocate(file, 8 << 20, tail), { code: "NoSpace" });
       assert.equal((await Deno.stat(`${volume.path}/data/b`)).size, 0);
@@ -629,7 +632,7 @@ testBackends(
 
 for (const [what, commitBytes] of [["", 1 << 20], [", in short commits", 1 << 17]] as const) {
   testBackends(
-    `fails when a device is smaller than it said${what}`,
+    `fails when a device is smaller than it reported${what}`,
     whyNoNewBlocks,
     (backend) =>
       onVolume(backend, async (disk, { file, volume }) => {
@@ -646,12 +649,12 @@ for (const [what, commitBytes] of [["", 1 << 20], [", in short commits", 1 << 17
 }
 
 testBackends(
-  "learns of each lost write twice: in a commit, and in a sync beside it",
+  "detects each lost write both in a commit and in a concurrent sync",
   whyNoNewBlocks,
   async (backend) => {
     for (const first of ["commit", "sync"] as const) {
       await onVolume(backend, async (disk, { file, volume }) => {
-        // Otherwise the second call would fail in any case.
+        // Otherwise the second call would always fail.
         Object.assign(disk, { mustTakeChanges: () => {} });
         const calls = { commit: () => disk.commit([], [file]), sync: () => disk.sync([file]) };
         const second = first === "commit" ? "sync" : "commit";
@@ -666,7 +669,7 @@ testBackends(
 );
 
 testBackends(
-  "reaches the device where a write was lost, after the file was read again",
+  "writes to the location of a lost write after the file was reloaded",
   whyNoNewBlocks,
   (backend) =>
     FaultyVolume.with({ sizeMiB: 64 }, async (volume) => {
@@ -685,7 +688,7 @@ testBackends(
         const file = await disk.open("a", { create: false });
         await disk.reload([file]);
         const read = readOf(file, 0, lengthBytes);
-        // The lost bytes are never shown. Linux 6.18 has zeroes there, and 7.3 refuses the read until they are written again.
+        // The lost bytes are never returned. Linux 6.18 returns zeroes, and 7.3 fails the read until a rewrite.
         await disk.read([read]).then(
           () => assertBytes(read.buffer, bytes(0)),
           (error) => assert.ok(isDiskError({ op: "read", code: "Io", file: "a" })(error)),

@@ -1,6 +1,6 @@
 /**
- * What a disk is asked for, compared with what the kernel is told: `tests/sim/storage/recorded_commits.ts` makes the commits, with a shim
- * that records all calls.
+ * Compares the operations requested from a disk with the system calls that it makes.
+ * `tests/sim/storage/recorded_commits.ts` runs the commits with a shim that records all calls.
  */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
@@ -14,14 +14,14 @@ const PROGRAM = fileURLToPath(
 );
 const shim = await buildShim({ isRecording: true });
 const whyNoShim = shim.ok ? null : shim.reason;
-/** Does everything in many steps, as if each write were short. */
+/** Splits every write into many steps, to simulate short writes. */
 const inSteps = await buildShim({
   isRecording: true,
   defines: [
     "MAX_TRANSFER_BYTES=4096u",
     "SPLIT_BYTES_MIN=4096u",
     "SLOT_BYTES=8192u",
-    "DIRECT_PIECE_BYTES=8192u",
+    "DIRECT_CHUNK_BYTES=8192u",
   ],
 });
 const whyNoUring = await inFolder(async (directory) => {

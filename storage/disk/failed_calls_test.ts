@@ -1,4 +1,4 @@
-/** Fails each system call of each operation of a real disk, and compares what the disk remembers with what is real. */
+/** Fails each system call of each real disk operation, and compares the disk's state with the file system. */
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import { type Disk, DiskError, type DiskFile } from "../../world/mod.ts";
@@ -7,7 +7,7 @@ import { FileDisk } from "./file_disk.ts";
 
 const TAIL = new Uint8Array(4096).fill(7);
 const SMALL_BYTES = 8192;
-/** Takes two writes of zeroes where there is no `fallocate`. */
+/** This size needs two zero-filling writes if `fallocate` is unavailable. */
 const LARGE_BYTES = 1_500_000;
 
 type Call = (...args: unknown[]) => unknown;
@@ -18,10 +18,10 @@ const CALLS = {
   promise: ["lstat", "realpath", "rename", "rm", "stat"],
 } as const;
 
-/** Replaces the calls of `node:fs` until it is disposed. Tracks the descriptors. */
+/** Intercepts `node:fs` calls and tracks open descriptors until it is disposed. */
 class FaultyCalls {
   readonly descriptors = new Set<number>();
-  /** The calls that have failed, by name. */
+  /** Names of the calls that failed. */
   readonly failed: string[] = [];
   readonly doubleCloses: number[] = [];
   readonly #restores: (() => void)[] = [];
@@ -90,7 +90,7 @@ interface Operation {
   mustBeDone(): void;
 }
 
-/** Fails each call once, and also together with the next one, which is often the rollback. Then runs it again. */
+/** Fails each call alone, and together with the next one, which is often the rollback. Then retries. */
 function testEachCall(
   what: string,
   prepare: (disk: Disk, directory: string) => Promise<Operation>,
@@ -121,7 +121,7 @@ async function failOnce(
     if (error !== null) {
       assert.ok(error instanceof DiskError, String(error));
       operation.mustAgree?.();
-      // A failed sync is final. After any other failure the same call works.
+      // A failed sync is fatal. After any other failure, a retry succeeds.
       if (error.op === "sync") await assert.rejects(disk.writeSmall("next", TAIL), error);
       else await operation.run();
     }
@@ -141,7 +141,7 @@ function namesIn(directory: string): string[] {
   return fs.readdirSync(directory).filter((name) => name !== "LOCK").sort();
 }
 
-/** Resizes a file from `from` to `to` bytes. A second attempt asks for `retry` bytes, as a store on a full disk does. */
+/** Resizes a file from `from` to `to` bytes. A retry requests `retry` bytes, as a store does on a full disk. */
 function resizing({ from, retry, to }: { from: number; to: number; retry: number }) {
   return async (disk: Disk, directory: string): Promise<Operation> => {
     const file = await disk.open("data", { create: true }), path = `${directory}/data`;
@@ -160,22 +160,22 @@ function resizing({ from, retry, to }: { from: number; to: number; retry: number
 }
 
 testEachCall(
-  "allocate() knows the length of a new file",
+  "allocate() tracks the length of a new file",
   resizing({ from: 0, to: LARGE_BYTES, retry: SMALL_BYTES }),
 );
 testEachCall(
-  "allocate() knows the length of a file that grows",
+  "allocate() tracks the length of a file that grows",
   resizing({ from: SMALL_BYTES, to: LARGE_BYTES, retry: 2 * SMALL_BYTES }),
 );
 testEachCall(
-  "allocate() knows the length of a file that shrinks",
+  "allocate() tracks the length of a file that shrinks",
   resizing({ from: LARGE_BYTES, to: SMALL_BYTES, retry: 2 * SMALL_BYTES }),
 );
 
 testEachCall("open() leaks no descriptor", (disk, directory) => {
   let file: DiskFile | undefined;
   return Promise.resolve({
-    // The store takes the next name if a failed attempt couldn't remove its file.
+    // The store uses the next name if a failed attempt could not remove its file.
     async run() {
       const name = `data-${namesIn(directory).length}`;
       file = await disk.open(name, { create: true, mustBeNew: true });

@@ -12,7 +12,7 @@ import { DiskError } from "../../world/mod.ts";
 import type { FileId, OpenFile } from "./open_file.ts";
 
 /** Interval between checks, in milliseconds. */
-const LOOK_EVERY_MS = 2000;
+const CHECK_INTERVAL_MS = 2000;
 /** Maximum number of files per check. A large store is covered over several checks. */
 const FILES_PER_CHECK = 100;
 /** Errors that indicate a missing file. ESTALE means that it was deleted on a network file system's server. */
@@ -49,7 +49,7 @@ export class NameWatch {
     this.lost = new Promise((resolve) => this.#onLost = resolve);
     this.#timer = setInterval(() => {
       this.#looking ??= this.#check().finally(() => this.#looking = null);
-    }, LOOK_EVERY_MS);
+    }, CHECK_INTERVAL_MS);
     this.#timer.unref();
   }
 

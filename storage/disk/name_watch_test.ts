@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { RealDisk } from "./open_disk.ts";
 import { openDisk } from "./mod.ts";
 
-/** What can happen to the directory of a running process. */
+/** External changes to the directory of a running process. */
 const LOSSES: Record<string, (directory: string) => Promise<unknown>> = {
   "directory deleted": (directory) => Deno.remove(directory, { recursive: true }),
   "directory moved": (directory) => Deno.rename(directory, `${directory}-old`),
@@ -49,12 +49,12 @@ Deno.test("Disk.lost resolves when the directory or a file in it is deleted, mov
       await lose(directory);
       const { code, file, message } = await disk.lost;
       assert.deepEqual([code, file], ["NotFound", "data"], what);
-      assert.match(message, /^data is not in .* any more/);
+      assert.match(message, /^data is no longer in /);
     });
     await Promise.all(noticed);
   }));
 
-Deno.test("A disk restores small files that somebody deletes, except those that it deleted itself", () =>
+Deno.test("A disk restores small files that were deleted externally, but not those that it deleted", () =>
   withDisks(2, async ([kept, lost]) => {
     const { disk, directory } = kept!;
     for (const name of ["index", "passing"]) {
@@ -85,7 +85,7 @@ Deno.test("Disk.lost ignores files that the disk deleted itself, and links", () 
     await Deno.writeTextFile(`${linked!.directory}-elsewhere`, "");
     await Deno.symlink(`${linked!.directory}-elsewhere`, `${linked!.directory}/link`);
     await linked!.disk.open("link", { create: false });
-    // When this disk notices its loss, the others have made their checks, too.
+    // By the time this disk detects its loss, the others have also run their checks.
     await Deno.remove(`${lost!.directory}/data`);
     await lost!.disk.lost;
     assert.equal(losses, 0);

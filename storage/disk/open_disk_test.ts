@@ -12,7 +12,7 @@ async function inTemporaryDirectory(check: (directory: string) => Promise<void>)
   }
 }
 
-async function refusal(directory: string): Promise<DiskError> {
+async function rejection(directory: string): Promise<DiskError> {
   try {
     await (await openDisk({ directory })).close();
   } catch (error) {
@@ -22,23 +22,23 @@ async function refusal(directory: string): Promise<DiskError> {
   throw new Error(`${directory} was not refused`);
 }
 
-Deno.test("openDisk() refuses a directory that the other backend has open", () =>
+Deno.test("openDisk() rejects a directory that the other backend has open", () =>
   inTemporaryDirectory(async (directory) => {
     const first = await openDisk({ directory, disableUring: true });
-    const { code, message } = await refusal(directory);
+    const { code, message } = await rejection(directory);
     assert.equal(code, "Locked");
-    assert.match(message, /or open in this one already\. Stop or close that one, /);
+    assert.match(message, /or is already open in this one\. Stop or close the other instance, /);
     await first.close();
     const second = await openDisk({ directory });
     await assert.rejects(openDisk({ directory, disableUring: true }), { code: "Locked" });
     await second.close();
   }));
 
-Deno.test("openDisk() refuses a directory in use even if its lock file was deleted", () =>
+Deno.test("openDisk() rejects a directory in use even if its lock file was deleted", () =>
   inTemporaryDirectory(async (directory) => {
     const first = await openDisk({ directory });
     await Deno.remove(`${directory}/LOCK`);
-    assert.equal((await refusal(directory)).code, "Locked");
+    assert.equal((await rejection(directory)).code, "Locked");
     await first.close();
     await (await openDisk({ directory })).close();
   }));
@@ -68,7 +68,7 @@ Deno.test("openDisk() opens the directory of a killed process", () =>
     const reader = child.stdout.getReader();
     const { value } = await reader.read();
     assert.equal(new TextDecoder().decode(value), "locked\n");
-    assert.match((await refusal(directory)).message, /in use by another process/);
+    assert.match((await rejection(directory)).message, /in use by another process/);
     child.kill("SIGKILL");
     await child.status;
     await reader.cancel();
@@ -80,7 +80,7 @@ Deno.test("A disk stays in its directory when the program changes the working di
     for (const name of ["here", "there"]) {
       await Deno.mkdir(`${directory}/${name}/data`, { recursive: true });
     }
-    // The working directory belongs to the whole process, so another process changes its own.
+    // The working directory is process-wide, so change it in a child process.
     const program = `import { openDisk } from ${JSON.stringify(import.meta.resolve("./mod.ts"))};
       const disk = await openDisk({ directory: "data" });
       Deno.chdir("../there");
@@ -95,14 +95,14 @@ Deno.test("A disk stays in its directory when the program changes the working di
     await Deno.stat(`${directory}/here/data/checkpoint-a`);
   }));
 
-Deno.test("A disk does not touch the files of another one that replaced it", () =>
+Deno.test("A disk does not modify the files of another disk that replaced it", () =>
   inTemporaryDirectory(async (parent) => {
     const directory = `${parent}/data`;
     const old = await openDisk({ directory });
     await Deno.remove(directory, { recursive: true });
     const disk = await openDisk({ directory });
     await disk.writeSmall("index", Uint8Array.of(1));
-    // The new process may be writing the same file just now.
+    // The new process may be writing the same file concurrently.
     await Deno.writeFile(`${directory}/index.tmp`, Uint8Array.of(3));
     const replaced = /was emptied or replaced/;
     await assert.rejects(old.writeSmall("index", Uint8Array.of(2)), replaced);
@@ -114,7 +114,7 @@ Deno.test("A disk does not touch the files of another one that replaced it", () 
     await disk.close();
   }));
 
-Deno.test("A disk works without its lock file, which people delete", () =>
+Deno.test("A disk works after its lock file was deleted", () =>
   inTemporaryDirectory(async (directory) => {
     const disk = await openDisk({ directory });
     await Deno.remove(`${directory}/LOCK`);
@@ -148,17 +148,17 @@ Deno.test("A disk follows links to files that were moved to another disk", () =>
     await disk.close();
   }));
 
-Deno.test("openDisk() says in one line why a path can't be a data directory", () =>
+Deno.test("openDisk() reports in one line why a path is not a valid data directory", () =>
   inTemporaryDirectory(async (directory) => {
     await Deno.writeTextFile(`${directory}/file`, "");
     for (const place of [`${directory}/file`, `${directory}/file/below`, "/proc/walrus"]) {
-      const error = await refusal(place);
+      const error = await rejection(place);
       assert(error.message.startsWith(`Can't use ${place} as data directory: `), error.message);
       assert(!error.message.includes("\n"), error.message);
     }
   }));
 
-Deno.test("openDisk() creates no directory if it may not sync the parent, and fails each time", () =>
+Deno.test("openDisk() consistently fails, and creates no directory, if it cannot sync the parent", () =>
   inTemporaryDirectory(async (parent) => {
     const directory = `${parent}/new/data`;
     const program = `import { openDisk } from ${JSON.stringify(import.meta.resolve("./mod.ts"))};
@@ -215,29 +215,29 @@ Deno.test("openDisk() returns the fastest checksum, which works while the disk i
       assert.equal(crc32c(bytes, 0, 9, 0), 0xe3069283);
       await disk.close();
       if (crc32c !== crc32cByTables) {
-        assert.throws(() => crc32c(bytes, 0, 9, 0), /the shim is open/);
+        assert.throws(() => crc32c(bytes, 0, 9, 0), /the shim must be open/);
       }
     }
   }));
 
-Deno.test("openDisk() falls back to file calls and says why", () =>
+Deno.test("openDisk() falls back to file calls and reports the reason", () =>
   inTemporaryDirectory(async (directory) => {
     const off = await openDisk({ directory, disableUring: true });
-    assert.deepEqual([off.backend, off.reason], ["file", "io_uring is switched off"]);
+    assert.deepEqual([off.backend, off.reason], ["file", "io_uring is disabled"]);
     await off.close();
     const broken = await openDisk({ directory, shimPath: `${directory}/no.so` });
     assert.equal(broken.backend, "file");
-    assert.match(broken.reason, /^the shim can't be loaded/);
+    assert.match(broken.reason, /^failed to load the shim/);
     await broken.close();
   }));
 
-/** The program of a worker that starts other processes, one after the other. */
+/** The source of a worker that spawns processes in a loop. */
 const STARTER = `for (;;) await new Deno.Command(Deno.execPath(), { args: ["-V"] }).output();`;
 const REOPENINGS = 100;
 
 Deno.test("openDisk() opens a directory that was just closed, even while other processes start", () =>
   inTemporaryDirectory(async (directory) => {
-    // Until it runs its program, each new process has a copy of every open file, also of the lock.
+    // Until its exec, each child holds a copy of every descriptor, including the lock's.
     const script = URL.createObjectURL(new Blob([STARTER], { type: "text/javascript" }));
     const starters = [1, 2].map(() => new Worker(script, { type: "module" }));
     try {
@@ -271,7 +271,7 @@ Deno.test("Disk.list() works while files are created and deleted", () =>
     await disk.close();
   }));
 
-Deno.test("openDisk() creates a directory that only its owner may look into", () =>
+Deno.test("openDisk() creates a directory that only its owner can access", () =>
   inTemporaryDirectory(async (outer) => {
     await (await openDisk({ directory: `${outer}/parent/data` })).close();
     await Deno.mkdir(`${outer}/usual`);

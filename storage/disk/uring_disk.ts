@@ -164,16 +164,16 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     onCommitStarted(syncs);
-    if (this.#shortCommits === null || !this.#direct) return this.#commitLong(writes, syncs);
+    if (this.#shortCommits === null || !this.#direct) return this.#commitLarge(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isShort = this.#shortCommits.start(writes, syncs, (outcome) => {
-      if (outcome === "repeat") return void this.#commitLong(writes, syncs).then(resolve, reject);
+      if (outcome === "repeat") return void this.#commitLarge(writes, syncs).then(resolve, reject);
       this.#release(writes, syncs, outcome === "done");
       if (outcome === "done") return resolve();
       const { op, errno } = outcome;
       reject(this.recordFailure(diskError(errnoName(errno), op, syncs[0]!.name)));
     });
-    return isShort ? promise : this.#commitLong(writes, syncs);
+    return isShort ? promise : this.#commitLarge(writes, syncs);
   }
 
   /**
@@ -245,7 +245,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   }
 
   /** Performs a threaded commit. */
-  async #commitLong(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
+  async #commitLarge(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     let failure: JobFailure | null | undefined;
     try {
       failure = await this.#runCommit(writes, syncs);

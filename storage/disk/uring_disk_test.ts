@@ -6,12 +6,12 @@ import { ShortCommits, type ShortOutcome } from "./uring_disk.ts";
 
 const BYTES = 4096;
 
-/** A writer whose writes end when the test says so. */
+/** A writer whose writes are completed manually by the test. */
 class HandWriter {
   readonly fd = 7;
   starts = 0;
   isClosed = false;
-  /** What `start` returns. */
+  /** The return value of `start`. */
   atOnce: DurableResult = "running";
   later: DurableResult = "running";
   #finish: ((result: DurableResult) => void) | null = null;
@@ -63,7 +63,7 @@ function newScene({ isWatched }: { isWatched: boolean }) {
   return { writer, commits, outcomes, turns, start, ready: () => onReady() };
 }
 
-Deno.test("ShortCommits.start() takes one short write to the file that is synced", () => {
+Deno.test("ShortCommits.start() accepts a single small write to the file that is synced", () => {
   const { writer, commits, start } = newScene({ isWatched: true });
   const file = newFile();
   const write = writeTo(file);
@@ -80,7 +80,7 @@ Deno.test("ShortCommits.start() takes one short write to the file that is synced
   assert(start(file));
 });
 
-Deno.test("ShortCommits reports a commit when the watcher finds its result", () => {
+Deno.test("ShortCommits reports a commit when the watcher polls its result", () => {
   const { writer, commits, outcomes, start, ready } = newScene({ isWatched: true });
   const file = newFile();
   ready();
@@ -100,7 +100,7 @@ Deno.test("ShortCommits reports a commit when the watcher finds its result", () 
   assert.throws(ready, /not watched/);
 });
 
-Deno.test("ShortCommits without a watcher waits in place, and on another thread if that takes long", async () => {
+Deno.test("ShortCommits without a watcher waits inline, and on another thread if the write is slow", async () => {
   const { writer, outcomes, start } = newScene({ isWatched: false });
   const file = newFile();
   writer.atOnce = "done";
@@ -115,7 +115,7 @@ Deno.test("ShortCommits without a watcher waits in place, and on another thread 
   assert(!start(file), "the next one is a long commit");
 });
 
-Deno.test("ShortCommits repeats a write whose failure says nothing about the disk, and never a sync", () => {
+Deno.test("ShortCommits retries a write whose failure is not a disk error, but never a sync", () => {
   const [EINTR, EIO, EAGAIN, EINVAL, ENOSPC] = [4, 5, 11, 22, 28];
   for (
     const { op, errno, isFinal } of [
@@ -138,7 +138,7 @@ Deno.test("ShortCommits repeats a write whose failure says nothing about the dis
     assert.equal(
       start(file),
       !isRefused,
-      "a file system that refuses such writes is not asked again",
+      "a file system that rejects such writes is not tried again",
     );
   }
 });

@@ -306,8 +306,8 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   // An extent that was never written is dropped.
   if (record.previousBytes === 0) log.extents.pop();
   const { fileNumber, first, generation, sizeBytes, start } = record;
-  const place = { fileNumber, start, sizeBytes, journalEpoch, generation, first };
-  log.extents.push({ ...place, usedBytes: 0, lastControl: -1, hasStaleTail: true });
+  const location = { fileNumber, start, sizeBytes, journalEpoch, generation, first };
+  log.extents.push({ ...location, usedBytes: 0, lastControl: -1, hasStaleTail: true });
 }
 
 function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void {

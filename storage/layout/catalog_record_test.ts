@@ -39,7 +39,7 @@ const RECORDS: CatalogRecord[] = [
   { kind: "headTrimmed", logId: 18, start: POINT, extents: 1 },
 ];
 
-Deno.test("Catalog records read back as they were written", () => {
+Deno.test("Catalog records survive an encode/decode round trip", () => {
   for (const record of RECORDS) {
     const out = new ByteWriter(1);
     encodeCatalogRecord(out, record);
@@ -48,7 +48,7 @@ Deno.test("Catalog records read back as they were written", () => {
   }
 });
 
-Deno.test("decodeCatalogRecord() refuses malformed records with a MalformedError", () => {
+Deno.test("decodeCatalogRecord() rejects malformed records with a MalformedError", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 120 }), fc.nat(8), (bytes, kind) => {
     if (bytes.length > 0) bytes[0] = kind;
     try {
@@ -75,7 +75,7 @@ function newReplay(joinedBytesMax = 1024): CatalogReplay {
   return new CatalogReplay(image, { joinedBytesMax });
 }
 
-Deno.test("CatalogReplay skips records of a deleted log, and refuses those of an unknown one", () => {
+Deno.test("CatalogReplay skips records of a deleted log, and rejects those of an unknown one", () => {
   const replay = newReplay();
   replay.apply({ kind: "headTrimmed", logId: 20, start: POINT, extents: 1 }, 1);
   replay.apply({ kind: "deleted", logId: 20 }, 1);
@@ -89,7 +89,7 @@ Deno.test("CatalogReplay skips records of a deleted log, and refuses those of an
   assert.deepEqual(replay.finish().logs[0]!.start, POINT);
 });
 
-Deno.test("CatalogReplay joins adjacent records of a log up to a size", () => {
+Deno.test("CatalogReplay merges adjacent records of a log up to a size limit", () => {
   const replay = newReplay(20);
   replay.apply({ kind: "created", logId: 21, name: "a", durability: null }, 1);
   // Records of one byte at these positions. The second one is a control record, which has no offset.

@@ -46,7 +46,7 @@ Deno.test("decodeCheckpoint() reads back what encodeCheckpoint() wrote", () => {
   }
 });
 
-Deno.test("decodeCheckpoint() refuses a checkpoint with a flipped bit or a missing byte", () => {
+Deno.test("decodeCheckpoint() rejects a checkpoint with a flipped bit or a missing byte", () => {
   const bytes = encodeCheckpoint(image(), crc);
   for (let at = 0; at < bytes.length; at++) {
     bytes[at]! ^= 16;
@@ -56,7 +56,7 @@ Deno.test("decodeCheckpoint() refuses a checkpoint with a flipped bit or a missi
   }
 });
 
-Deno.test("decodeCheckpoint() refuses another format", () => {
+Deno.test("decodeCheckpoint() rejects an unknown format", () => {
   const bytes = encodeCheckpoint(image(), crc);
   const view = new DataView(bytes.buffer);
   view.setUint32(12, FORMAT_VERSION + 1, true);

@@ -66,17 +66,17 @@ export class DataFile {
   /** Offset from which the file is assumed never to have been written. See `zeroAheadBytes`. */
   writtenBytes = 0;
 
-  /** @param longBytesMin Minimum size of a free range that any log can use. */
+  /** @param largeRangeBytesMin Minimum size of a free range that any log can use. */
   constructor(
     number: number,
     disk: DiskFile | null,
     identity: DataFile["identity"] = null,
-    longBytesMin = 0,
+    largeRangeBytesMin = 0,
   ) {
     this.number = number;
     this.disk = disk;
     this.identity = identity;
-    this.free = new FreeSpace(this.sizeBytes, longBytesMin);
+    this.free = new FreeSpace(this.sizeBytes, largeRangeBytesMin);
   }
 
   get name(): string {
@@ -218,7 +218,7 @@ export class DataFiles {
       const units = file.disk?.isSparse ? this.#unitsIn(span) : null;
       if (units === null) continue;
       file.free.claim(units.start, units.start + units.length);
-      file.holes.give(units.start, units.start + units.length);
+      file.holes.release(units.start, units.start + units.length);
     }
   }
 
@@ -267,7 +267,7 @@ export class DataFiles {
     file.writtenBytes = Math.max(file.writtenBytes, start + length);
   }
 
-  /** Withholds a free range from allocation until it is passed to `give`. */
+  /** Withholds a free range from allocation until it is passed to `release`. */
   hold({ file, start, length }: ByteRange): void {
     file.free.claim(start, start + length);
   }
@@ -308,14 +308,14 @@ export class DataFiles {
     }
   }
 
-  give(range: ByteRange): void {
-    range.file.free.give(range.start, range.start + range.length);
+  release(range: ByteRange): void {
+    range.file.free.release(range.start, range.start + range.length);
     range.file.stale.add(range.start, range.start + range.length);
   }
 
   /** Returns the free parts of `ranges` that can be punched as holes. */
   punchable(file: DataFile, ranges: FreeSpace): Span[] {
-    if (file.free.longBytes === 0) return [];
+    if (file.free.largeRangeBytes === 0) return [];
     return [...ranges.shared(file.free)].flatMap((span) => this.#unitsIn(span) ?? []);
   }
 
@@ -346,7 +346,7 @@ export class DataFiles {
       await this.#changeable.fillHole(diskRangeOf(range));
       target = file.free;
     } finally {
-      target.give(start, start + length);
+      target.release(start, start + length);
     }
   }
 
@@ -389,7 +389,7 @@ export class DataFiles {
       for (const range of held) {
         // Ranges in `holes` may be allocated, so a failure only wastes space.
         await disk.punchHole(diskRangeOf(range)).catch(() => {});
-        range.file.holes.give(range.start, range.start + range.length);
+        range.file.holes.release(range.start, range.start + range.length);
       }
     }
   }
@@ -452,7 +452,7 @@ export class DataFiles {
   takeUnused(): DataFile[] {
     const unused = this.withSpace().filter((file) => file.isUnused);
     const isSpare = unused.length === this.#byNumber.size ||
-      this.#longBytes - unused.reduce((sum, file) => sum + file.free.freeBytes, 0) <
+      this.#largeRangeBytes - unused.reduce((sum, file) => sum + file.free.freeBytes, 0) <
         this.#limits.extentBytesMax;
     if (isSpare) unused.pop();
     for (const file of unused) this.#drop(file);
@@ -519,13 +519,13 @@ export class DataFiles {
    */
   hasCapacityFor(bytes: number): boolean {
     const capacityIn = (back: number) =>
-      this.#byNumber.get(this.#nextNumber - back)?.free.longBytes ?? 0;
-    return capacityIn(1) + capacityIn(2) >= bytes || this.#longBytes >= bytes;
+      this.#byNumber.get(this.#nextNumber - back)?.free.largeRangeBytes ?? 0;
+    return capacityIn(1) + capacityIn(2) >= bytes || this.#largeRangeBytes >= bytes;
   }
 
-  get #longBytes(): number {
+  get #largeRangeBytes(): number {
     let bytes = 0;
-    for (const file of this.withSpace()) bytes += file.free.longBytes;
+    for (const file of this.withSpace()) bytes += file.free.largeRangeBytes;
     return bytes;
   }
 
@@ -545,7 +545,7 @@ export class DataFiles {
     this.#totalBytes -= file.sizeBytes;
   }
 
-  #noteSpace(file: DataFile): void {
+  #trackSpace(file: DataFile): void {
     if (this.#maybeWithSpace.has(file)) return;
     this.#maybeWithSpace.add(file);
     this.#withSpace = null;
@@ -553,8 +553,8 @@ export class DataFiles {
 
   #add(file: DataFile): void {
     this.#byNumber.set(file.number, file);
-    file.free.onFree = file.holes.onFree = () => this.#noteSpace(file);
-    this.#noteSpace(file);
+    file.free.onFree = file.holes.onFree = () => this.#trackSpace(file);
+    this.#trackSpace(file);
     this.#totalBytes += file.sizeBytes;
     this.#nextNumber = Math.max(this.#nextNumber, file.number + 1);
   }

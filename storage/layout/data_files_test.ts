@@ -10,7 +10,7 @@ import { DataFiles } from "./data_files.ts";
 const KIB = 1024;
 const RECORD = batchOf(new Uint8Array(3 * KIB));
 
-Deno.test("DataFiles.grow() leaves room for the checkpoints on a nearly full disk", async () => {
+Deno.test("DataFiles.grow() leaves space for checkpoints on a nearly full disk", async () => {
   const clock = new SimClock();
   const random = new SeededRandom("files");
   const drive = new SimDrive({ clock, random, capacityBytes: 200 * KIB });
@@ -30,7 +30,7 @@ Deno.test("DataFiles.grow() leaves room for the checkpoints on a nearly full dis
   await clock.settle(store.close());
 });
 
-Deno.test("DataFiles doesn't take the short gaps of many files for room", async () => {
+Deno.test("DataFiles does not count small gaps in many files as capacity", async () => {
   const [extentBytes, fileBytes] = [128 * KIB, 140 * KIB];
   const sizes = { fileBytesMin: fileBytes, fileBytesMax: fileBytes, extentBytesMax: extentBytes };
   const disk = newDrive().mount();
@@ -45,7 +45,7 @@ Deno.test("DataFiles doesn't take the short gaps of many files for room", async 
   assert.deepEqual(files.takeUnused(), [], "the only file with room stays");
 });
 
-Deno.test("LogStore tries to create a file ahead once a second on a full disk", async () => {
+Deno.test("LogStore tries to create a file in advance once per second on a full disk", async () => {
   const clock = new SimClock();
   const random = new SeededRandom("ahead");
   const real = new SimDrive({ clock, random }).mount();
@@ -54,7 +54,7 @@ Deno.test("LogStore tries to create a file ahead once a second on a full disk", 
     allocate: (...asked) => {
       if (!isFull) return real.allocate(...asked);
       refused++;
-      return Promise.reject(new DiskError("allocate", "NoSpace", asked[0].name, "no room"));
+      return Promise.reject(new DiskError("allocate", "NoSpace", asked[0].name, "no space"));
     },
   });
   const store = await clock.settle(openLogStore({ disk, clock, random }, { limits: TINY_LIMITS }));
@@ -66,7 +66,7 @@ Deno.test("LogStore tries to create a file ahead once a second on a full disk", 
   for (let index = 0; index < 20; index++) {
     await clock.settle(log.append(batchOf(Uint8Array.of(1))));
   }
-  // One try asks for a large file, and then for the smallest one.
+  // Each attempt requests a large file, and then the smallest one.
   assert.equal(refused, 2);
   await clock.settle(sleep(clock, 1000));
   await clock.settle(log.append(batchOf(Uint8Array.of(1))));

@@ -53,12 +53,12 @@ export class FrameIndex {
     return this.#values.length / FIELDS;
   }
 
-  add(point: Readonly<LogPoint>, place: number): void {
-    this.#values.push(point.position, point.offset, point.payload, place);
+  add(point: Readonly<LogPoint>, location: number): void {
+    this.#values.push(point.position, point.offset, point.payload, location);
   }
 
   /** Inserts a point in order. Does nothing if it already exists. */
-  insert(point: Readonly<LogPoint>, place: number): void {
+  insert(point: Readonly<LogPoint>, location: number): void {
     const before = this.#lastAtMost(Field.Position, point.position);
     if (before >= 0 && this.#value(before, Field.Position) === point.position) return;
     this.#values.splice(
@@ -67,7 +67,7 @@ export class FrameIndex {
       point.position,
       point.offset,
       point.payload,
-      place,
+      location,
     );
   }
 
@@ -77,29 +77,29 @@ export class FrameIndex {
   }
 
   /** Removes the points at and after `position`. */
-  cut(position: number): void {
+  truncate(position: number): void {
     let size = this.size;
     while (size > 0 && this.#value(size - 1, Field.Position) >= position) size--;
     if (size < this.size) this.#values.length = size * FIELDS;
   }
 
   /** Returns the last point at or before `position`, or `null` if there is none. */
-  atPosition(position: number): (LogPoint & { place: number }) | null {
+  atPosition(position: number): (LogPoint & { location: number }) | null {
     return this.#at(this.#lastAtMost(Field.Position, position));
   }
 
   /** Returns the last point at or before `offset`, or `null` if there is none. */
-  atOffset(offset: number): (LogPoint & { place: number }) | null {
+  atOffset(offset: number): (LogPoint & { location: number }) | null {
     return this.#at(this.#lastAtMost(Field.Offset, offset));
   }
 
-  #at(index: number): (LogPoint & { place: number }) | null {
+  #at(index: number): (LogPoint & { location: number }) | null {
     if (index < 0) return null;
     return {
       position: this.#value(index, Field.Position),
       offset: this.#value(index, Field.Offset),
       payload: this.#value(index, Field.Payload),
-      place: this.#value(index, Field.Place),
+      location: this.#value(index, Field.Place),
     };
   }
 
@@ -153,7 +153,7 @@ export class Extent implements ExtentFields {
   /** Whether the in-flight cycle created this extent. */
   isNew = false;
   /** Whether the extent's space was freed. Reads from it may then return arbitrary data. */
-  isGone = false;
+  isFreed = false;
   /** Number of bytes from the extent's start that have been written at least once since preallocation. */
   zeroedBytes: number;
 

@@ -26,7 +26,7 @@ interface CursorOptions {
   /** The log point of the first frame. */
   at: Readonly<LogPoint>;
   /** Byte offset of the first frame in the extent. */
-  place: number;
+  location: number;
   /** Byte offset in the extent that no frame may extend beyond. */
   endLocation: number;
   /** Read size, in bytes. */
@@ -39,7 +39,7 @@ interface CursorOptions {
 export function cursorOver(
   image: ExtentImage,
   store: FrameSource & { readonly files: DataFiles },
-  options: Pick<CursorOptions, "at" | "logId" | "place" | "windowBytes">,
+  options: Pick<CursorOptions, "at" | "logId" | "location" | "windowBytes">,
 ): ExtentCursor {
   const extent = new Extent({ ...image, file: store.files.get(image.fileNumber) });
   return new ExtentCursor(extent, store, { ...options, endLocation: image.sizeBytes });
@@ -52,7 +52,7 @@ export class ExtentCursor {
   readonly extent: Extent;
   readonly reach: Readonly<LogPoint>;
   readonly at: LogPoint;
-  place: number;
+  location: number;
   readonly endLocation: number;
   readonly #source: FrameSource;
   readonly #logId: number;
@@ -68,7 +68,7 @@ export class ExtentCursor {
     this.reach = { ...(options.reach ?? ENDLESS) };
     this.at = { position: 0, offset: 0, payload: 0 };
     copyPoint(this.at, options.at);
-    this.place = options.place;
+    this.location = options.location;
     this.endLocation = options.endLocation;
     this.#logId = options.logId;
     this.#windowBytes = options.windowBytes;
@@ -81,7 +81,7 @@ export class ExtentCursor {
   }
   /** End location of the current frame. */
   get end(): number {
-    return this.#scanner!.endOf(this.place);
+    return this.#scanner!.endOf(this.location);
   }
 
   /** Number of loaded bytes. */
@@ -96,7 +96,7 @@ export class ExtentCursor {
 
   /** Returns the current frame's encoded records, as a view of the window. */
   body(): Uint8Array {
-    const start = this.place - this.#windowLocation + FRAME_HEADER_BYTES;
+    const start = this.location - this.#windowLocation + FRAME_HEADER_BYTES;
     return this.#window.subarray(start, start + this.header.bodyBytes);
   }
 
@@ -108,14 +108,17 @@ export class ExtentCursor {
 
   /** Returns whether the records of the just-validated frame are complete and match the counts in its header. */
   isBodyComplete(): boolean {
-    return this.#scanner!.isBodyComplete(this.place - this.#windowLocation);
+    return this.#scanner!.isBodyComplete(this.location - this.#windowLocation);
   }
 
   /** Validates the current frame without I/O. Returns `null` if more bytes must be loaded first. */
-  tryJudge(): Exclude<FrameVerdict, "short"> | null {
+  tryValidate(): Exclude<FrameVerdict, "short"> | null {
     if (this.#scanner === null) return null;
-    const { at, place } = this;
-    const verdict = this.#scanner.judge(place - this.#windowLocation, this.endLocation - place);
+    const { at, location } = this;
+    const verdict = this.#scanner.validate(
+      location - this.#windowLocation,
+      this.endLocation - location,
+    );
     if (verdict === "short") return null;
     const { firstPosition, firstOffset } = this.header;
     const isNext = firstPosition === at.position && firstOffset === at.offset;
@@ -123,16 +126,16 @@ export class ExtentCursor {
   }
 
   /** Validates the current frame, loading it if necessary. A frame that is truncated by the end of the file is bad. */
-  async judge(): Promise<Exclude<FrameVerdict, "short">> {
-    const verdict = this.tryJudge();
+  async validate(): Promise<Exclude<FrameVerdict, "short">> {
+    const verdict = this.tryValidate();
     if (verdict !== null) return verdict;
     await this.#load(this.#windowBytes);
-    const again = this.tryJudge();
+    const again = this.tryValidate();
     if (again !== null) return again;
     // If the extent was freed concurrently, its file may be deleted. Readers check for that before using the verdict.
-    if (this.extent.isGone || this.#here() < FRAME_HEADER_BYTES) return "bad";
+    if (this.extent.isFreed || this.#here() < FRAME_HEADER_BYTES) return "bad";
     await this.#load(FRAME_HEADER_BYTES + this.header.bodyBytes);
-    return this.tryJudge() ?? "bad";
+    return this.tryValidate() ?? "bad";
   }
 
   /** Advances past the just-validated frame. */
@@ -141,7 +144,7 @@ export class ExtentCursor {
     at.position += header.count;
     at.offset += header.entryCount;
     at.payload += this.#payloadBytes();
-    this.place = this.end;
+    this.location = this.end;
   }
 
   /** Advances to the next valid frame or the end of the extent. Returns the point at which the log continues. */
@@ -149,7 +152,7 @@ export class ExtentCursor {
     const found = await this.findAfter();
     const isInside = found !== null && found.first.position < this.reach.position;
     copyPoint(this.at, isInside ? found.first : this.reach);
-    this.place = isInside ? found.place : this.endLocation;
+    this.location = isInside ? found.location : this.endLocation;
     return this.at;
   }
 
@@ -158,31 +161,31 @@ export class ExtentCursor {
    * synced position that any of the following valid frames records.
    */
   async findAfter(): Promise<
-    { place: number; first: LogPoint; syncedPosition: number } | null
+    { location: number; first: LogPoint; syncedPosition: number } | null
   > {
-    await this.#load(this.endLocation - this.place);
+    await this.#load(this.endLocation - this.location);
     const scanner = this.#scanner!;
     const { position } = this.at;
-    let found: { place: number; first: LogPoint; syncedPosition: number } | null = null;
+    let found: { location: number; first: LogPoint; syncedPosition: number } | null = null;
     let at = FRAME_HEADER_BYTES;
     for (;;) {
-      const place = scanner.findAfter(at, position);
-      if (place < 0) return found;
+      const location = scanner.findAfter(at, position);
+      if (location < 0) return found;
       const { firstPosition, firstOffset, lag } = scanner.header;
       found ??= {
-        place: this.place + place,
+        location: this.location + location,
         first: { position: firstPosition, offset: firstOffset, payload: this.at.payload },
         syncedPosition: 0,
       };
       found.syncedPosition = Math.max(found.syncedPosition, firstPosition - lag);
-      at = scanner.endOf(place);
+      at = scanner.endOf(location);
     }
   }
 
   /** Returns whether any of the next `bytes` bytes is nonzero. */
   async hasMoreWithin(bytes: number): Promise<boolean> {
-    if (this.#here() < Math.min(bytes, this.endLocation - this.place)) await this.#load(bytes);
-    return this.loaded(this.place, this.place + bytes).some((byte) => byte !== 0);
+    if (this.#here() < Math.min(bytes, this.endLocation - this.location)) await this.#load(bytes);
+    return this.loaded(this.location, this.location + bytes).some((byte) => byte !== 0);
   }
 
   #payloadBytes(): number {
@@ -193,13 +196,13 @@ export class ExtentCursor {
   }
 
   #here(): number {
-    return this.#windowLocation + this.#window.length - this.place;
+    return this.#windowLocation + this.#window.length - this.location;
   }
 
   /** Loads a window that starts at the cursor. */
   async #load(bytes: number): Promise<void> {
     const { file, start } = this.extent;
-    const length = Math.max(0, Math.min(bytes, this.endLocation - this.place));
+    const length = Math.max(0, Math.min(bytes, this.endLocation - this.location));
     const given = this.#given;
     let window = given !== undefined && length <= given.length
       ? given.subarray(0, length)
@@ -207,14 +210,14 @@ export class ExtentCursor {
     if (file.disk === null) {
       window = window.subarray(0, 0);
     } else if (length > 0) {
-      const fileOffset = start + this.place;
-      const place = { file: file.disk, fileOffset, length };
-      const read: DiskRead = { ...place, buffer: window, bufferOffset: 0, got: 0 };
+      const fileOffset = start + this.location;
+      const location = { file: file.disk, fileOffset, length };
+      const read: DiskRead = { ...location, buffer: window, bufferOffset: 0, got: 0 };
       await this.#source.disk.read([read]);
       window = window.subarray(0, read.got);
     }
     this.#window = window;
-    this.#windowLocation = this.place;
+    this.#windowLocation = this.location;
     const { journalEpoch, generation } = this.extent;
     this.#scanner = new FrameScanner(
       window,

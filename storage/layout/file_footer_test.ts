@@ -4,7 +4,7 @@ import { SECTOR_BYTES } from "./lost_sector.ts";
 
 const IDENTITY = { number: 7, storeId: "0f0e0d0c-0b0a-4908-8706-050403020100" };
 
-Deno.test("decodeFileFooter() reads what is left if sectors are lost", () => {
+Deno.test("decodeFileFooter() decodes the remainder if sectors are lost", () => {
   const block = encodeFileFooter(IDENTITY);
   assert.equal(block.length, FILE_FOOTER_BYTES);
   for (let at = 0; at < block.length; at += SECTOR_BYTES) {
@@ -14,7 +14,7 @@ Deno.test("decodeFileFooter() reads what is left if sectors are lost", () => {
   assert.equal(decodeFileFooter(block), "empty");
 });
 
-Deno.test("decodeFileFooter() takes damage for neither an empty nor another file", () => {
+Deno.test("decodeFileFooter() does not mistake corruption for an empty or foreign file", () => {
   const block = encodeFileFooter(IDENTITY);
   for (let at = 0; at < block.length; at += SECTOR_BYTES) block[at + 13]! ^= 1;
   assert.equal(decodeFileFooter(block), null);

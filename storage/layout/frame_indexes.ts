@@ -28,7 +28,7 @@ export class FrameIndexes {
 
   /** Call after an index was used or has grown. May evict other indexes, which the next read then rebuilds. */
   markUsed(extent: Extent): void {
-    this.#forget(extent);
+    this.#evict(extent);
     const { size = 0 } = extent.index ?? {};
     if (size === 0) return;
     const points = EXTENT_POINTS + size;
@@ -37,7 +37,7 @@ export class FrameIndexes {
     for (const oldest of this.#extents.keys()) {
       if (this.#points <= this.#pointsMax || oldest === extent) return;
       oldest.index = null;
-      this.#forget(oldest);
+      this.#evict(oldest);
       if (this.#unloaded.size > 0) this.takeUnloaded(oldest);
     }
   }
@@ -54,7 +54,7 @@ export class FrameIndexes {
     return extent;
   }
 
-  #forget(extent: Extent): void {
+  #evict(extent: Extent): void {
     this.#points -= this.#extents.get(extent) ?? 0;
     this.#extents.delete(extent);
   }

@@ -19,7 +19,7 @@ function extentWith(points: number): Extent {
   return extent;
 }
 
-Deno.test("FrameIndexes drops the indexes that were not used for the longest time", () => {
+Deno.test("FrameIndexes evicts the least recently used indexes", () => {
   const indexes = new FrameIndexes({ indexPointsMax: 10 + 3 * EXTENT_POINTS });
   const extents = [4, 3, 3].map(extentWith);
   const kept = () => extents.map(({ index }) => index !== null);
@@ -29,7 +29,7 @@ Deno.test("FrameIndexes drops the indexes that were not used for the longest tim
   extents[2]!.index!.add({ ...FIRST, position: 9 }, 9);
   indexes.markUsed(extents[2]!);
   assert.deepEqual(kept(), [true, false, true]);
-  // One that is larger than the limit stays while it is in use.
+  // An index that exceeds the limit is retained while it is in use.
   extents.push(extentWith(50));
   indexes.markUsed(extents[3]!);
   assert.deepEqual(kept(), [false, false, false, true]);
@@ -37,7 +37,7 @@ Deno.test("FrameIndexes drops the indexes that were not used for the longest tim
   assert.deepEqual(kept(), [false, false, false, false]);
 });
 
-Deno.test("FrameIndexes keeps fewer extents if they are small, since each one takes memory", () => {
+Deno.test("FrameIndexes accounts for the memory overhead of each extent", () => {
   const indexes = new FrameIndexes({ indexPointsMax: 1000 });
   const extents = Array.from({ length: 1000 }, () => extentWith(1));
   for (const extent of extents) indexes.markUsed(extent);

@@ -48,7 +48,7 @@ export class FrameScanner {
    * Validates the bytes at `at`. `extentRest` is the distance from there to the end of the extent; the window may be
    * shorter. After the verdict "frame", `header` holds the frame's fields.
    */
-  judge(at: number, extentRest: number): FrameVerdict {
+  validate(at: number, extentRest: number): FrameVerdict {
     if (extentRest < FRAME_HEADER_BYTES) return "empty";
     const here = this.#buffer.bytes.length - at;
     if (here < FRAME_HEADER_BYTES) return "short";
@@ -65,12 +65,12 @@ export class FrameScanner {
     const { bytes } = this.#buffer;
     const first = Math.ceil(at / FRAME_ALIGN_BYTES) * FRAME_ALIGN_BYTES;
     for (
-      let place = first;
-      place + FRAME_HEADER_BYTES <= bytes.length;
-      place += FRAME_ALIGN_BYTES
+      let location = first;
+      location + FRAME_HEADER_BYTES <= bytes.length;
+      location += FRAME_ALIGN_BYTES
     ) {
-      if (this.judge(place, bytes.length - place) !== "frame") continue;
-      if (this.header.firstPosition > position) return place;
+      if (this.validate(location, bytes.length - location) !== "frame") continue;
+      if (this.header.firstPosition > position) return location;
     }
     return -1;
   }

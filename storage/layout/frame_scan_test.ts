@@ -33,7 +33,7 @@ Deno.test("FrameScanner reads back what sealFrame wrote", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(2 ** 40), (payload, position) => {
     const bytes = frameOf(payload, position);
     const scanner = new FrameScanner(bytes, OWNER, KEY);
-    assert.equal(scanner.judge(0, bytes.length), "frame");
+    assert.equal(scanner.validate(0, bytes.length), "frame");
     assert.equal(scanner.header.firstPosition, position);
     assert.equal(scanner.header.bodyBytes, payload.length + 4);
     assert(scanner.isBodyComplete(0));
@@ -41,7 +41,7 @@ Deno.test("FrameScanner reads back what sealFrame wrote", () => {
   }));
 });
 
-Deno.test("FrameScanner reads back what only frames with batches need, and others keep their bytes", () => {
+Deno.test("FrameScanner decodes the header fields for batches, and other frames keep their encoding", () => {
   const header = { ...new FrameHeader(), ...OWNER, bodyBytes: 4, count: 1, entryCount: 1 };
   const seal = (fields: Partial<FrameHeader>) => {
     const bytes = new Uint8Array(frameBytes(4));
@@ -51,7 +51,7 @@ Deno.test("FrameScanner reads back what only frames with batches need, and other
   };
   const fields = { firstPosition: 2 ** 52 + 5, lag: 2 ** 42 + 7, isContinued: true };
   const scanner = new FrameScanner(seal({ ...fields, hasBatches: true }), OWNER, KEY);
-  assert.equal(scanner.judge(0, 100), "frame");
+  assert.equal(scanner.validate(0, 100), "frame");
   assert.deepEqual({ ...scanner.header }, { ...header, ...fields, hasBatches: true });
   const plain = new DataView(seal({ firstPosition: 2 ** 40 + 3, lag: 9 }).buffer);
   assert.deepEqual([4, 28, 32, 36].map((at) => plain.getUint32(at, true)), [4, 9, 3, 256]);
@@ -62,7 +62,7 @@ Deno.test("FrameScanner detects every flipped bit", () => {
   const checked = FRAME_HEADER_BYTES + 4 + 15;
   for (let bit = 0; bit < checked * 8; bit++) {
     bytes[bit >> 3]! ^= 1 << (bit & 7);
-    const verdict = new FrameScanner(bytes, OWNER, KEY).judge(0, bytes.length);
+    const verdict = new FrameScanner(bytes, OWNER, KEY).validate(0, bytes.length);
     assert.notEqual(verdict, "frame", `bit ${bit}`);
     bytes[bit >> 3]! ^= 1 << (bit & 7);
   }
@@ -72,7 +72,7 @@ Deno.test("FrameScanner survives arbitrary bytes", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), fc.nat(500), fc.nat(100), (bytes, rest, at) => {
       const scanner = new FrameScanner(bytes, OWNER, KEY);
-      assert.notEqual(scanner.judge(Math.min(at, bytes.length), rest), "frame");
+      assert.notEqual(scanner.validate(Math.min(at, bytes.length), rest), "frame");
       assert.equal(scanner.findAfter(0, -1), -1);
     }),
     { numRuns: 3000 },
@@ -90,22 +90,22 @@ Deno.test("FrameScanner survives arbitrary headers of its own extent", () => {
       view.setUint32(12, OWNER.journalEpoch, true);
       view.setUint32(16, OWNER.generation, true);
       const scanner = new FrameScanner(bytes, OWNER, KEY);
-      assert.notEqual(scanner.judge(0, bytes.length + 10), "frame");
+      assert.notEqual(scanner.validate(0, bytes.length + 10), "frame");
     }),
     { numRuns: 3000 },
   );
 });
 
-Deno.test("FrameScanner refuses frames of another log, journal epoch or generation", () => {
+Deno.test("FrameScanner rejects frames of another log, journal epoch or generation", () => {
   const bytes = frameOf(new Uint8Array(10), 0);
   for (const other of [{ logId: 21 }, { journalEpoch: 1 }, { generation: 6 }]) {
     const scanner = new FrameScanner(bytes, { ...OWNER, ...other }, KEY);
-    assert.equal(scanner.judge(0, bytes.length), "bad");
+    assert.equal(scanner.validate(0, bytes.length), "bad");
   }
 });
 
-Deno.test("FrameScanner.findAfter() skips what only looks like a frame", () => {
-  // A payload that contains a whole frame of this log, made without knowing the salt.
+Deno.test("FrameScanner.findAfter() skips data that only resembles a frame", () => {
+  // A payload that contains a complete frame of this log, forged without the salt.
   const forged = frameOf(new Uint8Array(5), 9);
   new DataView(forged.buffer).setUint32(
     0,

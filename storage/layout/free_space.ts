@@ -18,16 +18,16 @@ export class FreeSpace {
   onFree: (() => void) | null = null;
   #starts: number[] = [];
   #ends: number[] = [];
-  readonly #longBytesMin: number;
+  readonly #largeRangeBytesMin: number;
   #freeBytes = 0;
-  #longBytes = 0;
+  #largeRangeBytes = 0;
   /** Upper bound of the largest range's length. Avoids searches that cannot succeed. */
   #longestAtMost = 0;
 
-  /** @param longBytesMin Minimum length of a range that counts as large. */
-  constructor(sizeBytes: number, longBytesMin = 0) {
-    this.#longBytesMin = longBytesMin;
-    if (sizeBytes > 0) this.give(0, sizeBytes);
+  /** @param largeRangeBytesMin Minimum length of a range that counts as large. */
+  constructor(sizeBytes: number, largeRangeBytesMin = 0) {
+    this.#largeRangeBytesMin = largeRangeBytesMin;
+    if (sizeBytes > 0) this.release(0, sizeBytes);
   }
 
   get freeBytes(): number {
@@ -35,8 +35,8 @@ export class FreeSpace {
   }
 
   /** The part of {@link freeBytes} that is in large ranges. */
-  get longBytes(): number {
-    return this.#longBytes;
+  get largeRangeBytes(): number {
+    return this.#largeRangeBytes;
   }
 
   /** Allocates `length` contiguous bytes (first fit). Returns their start, or -1 if no range is large enough. */
@@ -75,8 +75,8 @@ export class FreeSpace {
     while (index < this.#starts.length && this.#starts[index]! < end) {
       const [from, to] = [this.#starts[index]!, this.#ends[index]!];
       this.#freeBytes -= Math.min(to, end) - Math.max(from, start);
-      this.#longBytes += this.#ifLong(start - from) + this.#ifLong(to - end) -
-        this.#ifLong(to - from);
+      this.#largeRangeBytes += this.#ifLarge(start - from) + this.#ifLarge(to - end) -
+        this.#ifLarge(to - from);
       const rest: [number, number][] = [];
       if (from < start) rest.push([from, start]);
       if (end < to) rest.push([end, to]);
@@ -89,7 +89,7 @@ export class FreeSpace {
   }
 
   /** Frees `[start, end)`. No part of it may already be free. */
-  give(start: number, end: number): void {
+  release(start: number, end: number): void {
     if (start >= end) return;
     const index = this.#firstEndingAfter(start);
     assert(
@@ -105,8 +105,8 @@ export class FreeSpace {
     else this.#insert(index, from, to);
     if (joinsBefore && joinsAfter) this.#remove(index);
     this.#freeBytes += end - start;
-    this.#longBytes += this.#ifLong(to - from) - this.#ifLong(start - from) -
-      this.#ifLong(to - end);
+    this.#largeRangeBytes += this.#ifLarge(to - from) - this.#ifLarge(start - from) -
+      this.#ifLarge(to - end);
     this.#longestAtMost = Math.max(this.#longestAtMost, to - from);
     this.onFree?.();
   }
@@ -115,7 +115,7 @@ export class FreeSpace {
   add(start: number, end: number): void {
     if (start >= end) return;
     this.claim(start, end);
-    this.give(start, end);
+    this.release(start, end);
   }
 
   /** Whether any byte of `[start, end)` is in the set. */
@@ -168,16 +168,16 @@ export class FreeSpace {
     ends.pop();
   }
 
-  #ifLong(length: number): number {
-    return length >= this.#longBytesMin ? length : 0;
+  #ifLarge(length: number): number {
+    return length >= this.#largeRangeBytesMin ? length : 0;
   }
 
   /** Returns the index of the first range that ends after the given byte offset. */
-  #firstEndingAfter(place: number): number {
+  #firstEndingAfter(location: number): number {
     let low = 0, high = this.#ends.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#ends[middle]! <= place) low = middle + 1;
+      if (this.#ends[middle]! <= location) low = middle + 1;
       else high = middle;
     }
     return low;

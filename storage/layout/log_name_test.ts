@@ -5,20 +5,20 @@ import { batchOf, ForeignDirectoryError, IllFormedTextError } from "../mod.ts";
 import { newLogImage } from "./store_image.ts";
 import { newDrive, open, withMethods } from "../../tests/helpers/storage/mod.ts";
 
-Deno.test("LogStore.create() refuses a name that would change after a restart", async () => {
+Deno.test("LogStore.create() rejects a name that would change after a restart", async () => {
   const store = await open(newDrive());
   assert.throws(() => store.create("party \ud83c"), IllFormedTextError);
   assert.deepEqual(store.list(), []);
   await store.close();
 });
 
-Deno.test("mustDifferInName() refuses two logs with the same name", () => {
+Deno.test("mustDifferInName() rejects two logs with the same name", () => {
   const logs = ["a", "b \ufffd", "c"].map((name, index) => newLogImage(index + 2, name, null));
   mustDifferInName(logs);
   logs.push(newLogImage(5, "b \ufffd", null));
   assert.throws(() => mustDifferInName(logs), (error) => {
     assert(error instanceof ForeignDirectoryError);
-    assert.match(error.message, /two logs that are named "b \ufffd"/);
+    assert.match(error.message, /two logs named "b \ufffd"/);
     return true;
   });
 });
@@ -52,11 +52,11 @@ Deno.test("LogStore.create() during a delete of the same name leaves one such lo
 });
 
 /**
- * 1. On a full disk a log is created. When there is room, the next cycle begins a new journal epoch first.
- * 2. After its first checkpoint, the log is deleted and created again. The second checkpoint has only the new one.
- * 3. The cycle writes that the old log was created. Before the next one says that it is deleted, the process is killed.
+ * 1. A log is created on a full disk. Once there is space, the next cycle first starts a new journal epoch.
+ * 2. After the epoch's first checkpoint, the log is deleted and recreated. The second has only the new log.
+ * 3. The cycle writes the old log's creation record. The process is killed before the deletion record is written.
  */
-Deno.test("LogStore finds one log if it was deleted and created again while a journal epoch began", async () => {
+Deno.test("LogStore recovers one log if it was deleted and recreated while a journal epoch started", async () => {
   const entry = batchOf(new Uint8Array(100));
   const drive = newDrive();
   const first = await open(drive);
@@ -71,7 +71,7 @@ Deno.test("LogStore finds one log if it was deleted and created again while a jo
       withMethods(disk, {
         writeSmall: async (name, bytes) => {
           await disk.writeSmall(name, bytes);
-          // At first it writes the last one again that it has found.
+          // The store first rewrites the checkpoint that it recovered from.
           if (++checkpoints === 2) onCheckpoint();
         },
         commit: async (writes, syncs) => {
@@ -89,7 +89,7 @@ Deno.test("LogStore finds one log if it was deleted and created again while a jo
   onCheckpoint = () => {
     store.delete("log").catch(() => {});
     void store.create("log").append(entry).catch(() => {});
-    commits = 1; // the cycle that the restart belongs to
+    commits = 1; // The cycle that includes the restart.
   };
   void store.get("keep")!.append(entry);
   await hung;

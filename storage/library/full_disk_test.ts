@@ -17,7 +17,7 @@ async function fill(walrus: Walrus, entryBytes = 30_000): Promise<number> {
   }
 }
 
-Deno.test("Walrus.readNext() works on a full disk, and makes room on it", async () => {
+Deno.test("Walrus.readNext() works on a full disk, and frees space", async () => {
   const drive = newDrive({ capacityBytes: 60 * MIB });
   const appended = await fill(await openWalrusOn(drive));
   const walrus = await openWalrusOn(drive);
@@ -31,7 +31,7 @@ Deno.test("Walrus.readNext() works on a full disk, and makes room on it", async 
   await walrus.close();
 });
 
-Deno.test("Walrus makes room on a full disk by what was read of many topics, however little of each", async () => {
+Deno.test("Walrus frees consumed entries of many topics on a full disk, however few each has", async () => {
   const walrus = await openWalrusOn(newDrive({ capacityBytes: 60 * MIB }));
   const payload = new Uint8Array(MIB);
   const appendAll = async () => {
@@ -43,19 +43,19 @@ Deno.test("Walrus makes room on a full disk by what was read of many topics, how
   };
   const count = await appendAll();
   for (const topic of walrus.topicEntryCounts().keys()) await walrus.batchReadForTopic(topic);
-  // The first refused append frees the space.
+  // The first rejected append frees the space.
   for (let attempt = 0; attempt < 3 && await appendAll() < count / 2; attempt++);
   assert(walrus.topicEntryCount(`topic ${count >> 1}`) > 1);
   await walrus.close();
 });
 
-Deno.test("Walrus makes room on a full disk if a topic was read at once, and its end is in the journal", async () => {
+Deno.test("Walrus frees space on a full disk if a topic was read immediately and ends in the journal", async () => {
   const walrus = await openWalrusOn(newDrive({ capacityBytes: 60 * MIB }));
   const appended = await fill(walrus, 500_000);
   for (let read = 0; read < appended;) {
     read += (await walrus.batchReadForTopic("topic", { maxBytes: Infinity })).length;
   }
-  // The first refused append frees the space.
+  // The first rejected append frees the space.
   await fill(walrus, 500_000);
   assert(walrus.topicEntryCount("topic") + await fill(walrus, 500_000) > appended);
   await walrus.close();

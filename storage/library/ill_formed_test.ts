@@ -4,11 +4,11 @@ import { Walrus } from "./walrus.ts";
 import { newDrive, openWalrusOn } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** An emoji that was cut in two: "party " and half of a surrogate pair. */
+/** A truncated emoji: "party " followed by half of a surrogate pair. */
 const CUT = "party 🎉".slice(0, 7);
 
 for (const end of ["close", "kill"]) {
-  Deno.test(`Walrus.appendForTopic() refuses a topic name that a restart would change (${end})`, async () => {
+  Deno.test(`Walrus.appendForTopic() rejects a topic name that a restart would change (${end})`, async () => {
     const drive = newDrive();
     const acknowledged: string[] = [];
     for (let round = 0; round < 4; round++) {
@@ -27,7 +27,7 @@ for (const end of ["close", "kill"]) {
   });
 }
 
-Deno.test("A refused append creates no topic", async () => {
+Deno.test("A rejected append creates no topic", async () => {
   const drive = newDrive();
   const walrus = await openWalrusOn(drive, { limits: TINY_LIMITS });
   await assert.rejects(walrus.appendForTopic(CUT, "entry"), (error) => {
@@ -39,20 +39,20 @@ Deno.test("A refused append creates no topic", async () => {
   await assert.rejects(walrus.entries(CUT).next(), IllFormedTextError);
   assert.equal(await walrus.readNext(CUT), null);
   assert.deepEqual([...walrus.topicEntryCounts()], []);
-  // Callers who want an encoder's replacement character can append its bytes.
+  // Callers that accept replacement characters can encode the string and append the bytes.
   await walrus.appendForTopic("topic", new TextEncoder().encode(CUT));
   await walrus.appendForTopic("party 🎉", "🎉");
   await walrus.close();
 });
 
-Deno.test("Walrus.open() refuses a directory with half of a surrogate pair", async () => {
+Deno.test("Walrus.open() rejects a directory name with an unpaired surrogate", async () => {
   const dataDir = await Deno.makeTempDir();
   await assert.rejects(Walrus.open({ dataDir: `${dataDir}/\ud800` }), RangeError);
   assert.deepEqual([...Deno.readDirSync(dataDir)], []);
   await Deno.remove(dataDir);
 });
 
-Deno.test("Walrus refuses a payload that is neither text nor bytes", async () => {
+Deno.test("Walrus rejects a payload that is neither a string nor bytes", async () => {
   const drive = newDrive();
   const walrus = await openWalrusOn(drive, { limits: TINY_LIMITS });
   for (const misfit of [{ order: 1 }, Uint16Array.of(258), undefined] as unknown[] as string[]) {

@@ -12,7 +12,7 @@ import { drain, newDrive, openWalrusOn } from "../../tests/helpers/storage/mod.t
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const decoder = new TextDecoder();
-/** Opens the store. Kills the process that had it open. */
+/** Opens the store, after killing the process that had it open. */
 function open(drive: SimDrive, options: WalrusOptions = {}): Promise<Walrus> {
   return openWalrusOn(drive, { ...options, limits: TINY_LIMITS, trimEveryBytes: 4096 });
 }
@@ -20,7 +20,7 @@ function open(drive: SimDrive, options: WalrusOptions = {}): Promise<Walrus> {
 const numbered = (count: number, from = 0) =>
   Array.from({ length: count }, (_, index) => `entry ${from + index} ${"e".repeat(index % 300)}`);
 
-Deno.test("Walrus.open() refuses unknown options instead of syncing less", async () => {
+Deno.test("Walrus.open() rejects unknown options instead of weakening durability", async () => {
   const wrong = [
     { fsync: "never" },
     { fsync: { ms: -5 } },
@@ -35,7 +35,7 @@ Deno.test("Walrus.open() refuses unknown options instead of syncing less", async
   }
 });
 
-Deno.test("Walrus.batchAppendForTopic() makes no entries of a text's characters", async () => {
+Deno.test("Walrus.batchAppendForTopic() does not treat a string as a list of entries", async () => {
   const walrus = await open(newDrive());
   // @ts-expect-error: a caller in JavaScript can pass a string
   await assert.rejects(walrus.batchAppendForTopic("topic", "text"), TypeError);
@@ -43,7 +43,7 @@ Deno.test("Walrus.batchAppendForTopic() makes no entries of a text's characters"
   await walrus.close();
 });
 
-Deno.test("Walrus refuses offsets and byte limits that make no sense", async () => {
+Deno.test("Walrus rejects invalid offsets and byte limits", async () => {
   const walrus = await open(newDrive());
   await walrus.batchAppendForTopic("topic", numbered(5));
   for (const offset of [-1, 1.5, NaN]) {
@@ -74,14 +74,14 @@ Deno.test("Walrus.readNext() returns every entry once, in order, across restarts
   assert.equal(walrus.topicEntryCount("topic"), 300);
 });
 
-Deno.test("Walrus repeats up to persistEvery entries with atLeastOnce", async () => {
+Deno.test("Walrus redelivers up to persistEvery entries with atLeastOnce", async () => {
   const drive = newDrive();
   let walrus = await open(drive, { persistEvery: 10 });
   await walrus.batchAppendForTopic("topic", numbered(100));
   for (let index = 0; index < 25; index++) await walrus.readNext("topic");
   drive.crash("lost");
   walrus = await open(drive, { persistEvery: 10 });
-  // Every tenth move is durable.
+  // Every tenth position update is durable.
   assert.equal(await walrus.topicReadOffset("topic"), 20);
   for (let index = 0; index < 3; index++) await walrus.readNext("topic");
   await walrus.close();
@@ -104,7 +104,7 @@ Deno.test("Walrus.readNext() keeps its position at the end of a topic", async ()
   }
 });
 
-Deno.test("Walrus.readNext() returns what is appended after a loss of entries that were read", async () => {
+Deno.test("Walrus.readNext() returns new entries after already consumed entries were lost", async () => {
   const drive = newDrive();
   let walrus = await open(drive);
   const payloads = [11, 22, 33].map((fill) => new Uint8Array(2500).fill(fill));
@@ -122,7 +122,7 @@ Deno.test("Walrus.readNext() returns what is appended after a loss of entries th
   assert.deepEqual(await drain(walrus, "topic"), ["new"]);
 });
 
-Deno.test("Walrus.readNext() without checkpoint does not move the position", async () => {
+Deno.test("Walrus.readNext() without checkpoint does not advance the position", async () => {
   const walrus = await open(newDrive());
   await walrus.batchAppendForTopic("topic", ["one", "two"]);
   for (let index = 0; index < 3; index++) {
@@ -154,7 +154,7 @@ Deno.test("Walrus.appendForTopic() copies a Buffer before the caller reuses it",
   }
 });
 
-Deno.test("Walrus.appendForTopic() keeps the order of its calls", async () => {
+Deno.test("Walrus.appendForTopic() preserves call order", async () => {
   const random = new SeededRandom(1);
   const walrus = await open(newDrive());
   const appends: Promise<number>[] = [];
@@ -199,7 +199,7 @@ Deno.test("Walrus.batchReadForTopic() returns one entry even if it is larger tha
   assert.deepEqual(more, []);
 });
 
-Deno.test("Walrus.readFrom() skips no entry, whatever maxBytes", async () => {
+Deno.test("Walrus.readFrom() skips no entry for any maxBytes", async () => {
   const walrus = await open(newDrive());
   const texts = numbered(200);
   for (const text of texts) await walrus.appendForTopic("topic", text);
@@ -215,7 +215,7 @@ Deno.test("Walrus.readFrom() skips no entry, whatever maxBytes", async () => {
   assert.equal(await walrus.topicReadOffset("topic"), 0);
 });
 
-Deno.test("Walrus frees the space of consumed entries, at once and after a restart", async () => {
+Deno.test("Walrus frees the space of consumed entries, immediately and after a restart", async () => {
   const drive = newDrive();
   let walrus = await open(drive);
   const payload = new Uint8Array(900);
@@ -256,8 +256,8 @@ Deno.test("Walrus.batchAppendForTopic() is atomic with 2,000 entries and with 64
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("Walrus never takes a payload for a frame header", async () => {
-  // 12 MiB of copies of the store's own files: all their bytes are valid frames somewhere.
+Deno.test("Walrus never mistakes a payload for a frame header", async () => {
+  // 12 MiB of copies of the store's own files, which consist of valid frames.
   const dataDir = await Deno.makeTempDir();
   let walrus = await Walrus.open({ dataDir });
   for (const topic of ["a", "b"]) await walrus.batchAppendForTopic(topic, numbered(50));
@@ -265,7 +265,7 @@ Deno.test("Walrus never takes a payload for a frame header", async () => {
   await walrus.appendForTopic("a", own);
   await walrus.appendForTopic("a", "behind");
   const count = walrus.topicEntryCount("a");
-  // A copy of the running store is like a killed one: the next start reads its tail.
+  // A copy of a running store is equivalent to a killed one, so the next start scans its tail.
   const lost = await Deno.makeTempDir();
   for await (const { name } of Deno.readDir(dataDir)) {
     await Deno.copyFile(`${dataDir}/${name}`, `${lost}/${name}`);
@@ -282,7 +282,7 @@ Deno.test("Walrus never takes a payload for a frame header", async () => {
   for (const path of [dataDir, lost]) await Deno.remove(path, { recursive: true });
 });
 
-Deno.test("Walrus recovers entries after a refused append, and entries larger than any block", async () => {
+Deno.test("Walrus recovers entries after a rejected append, and entries larger than any block", async () => {
   const drive = newDrive();
   const walrus = await open(drive);
   await walrus.appendForTopic("topic", "first");
@@ -302,7 +302,7 @@ Deno.test("Walrus recovers entries after a refused append, and entries larger th
   assert.deepEqual(sizes, [5, 90_000, 4]);
 });
 
-Deno.test("Walrus.appendForTopic() rejects on a full disk, and keeps all other entries", async () => {
+Deno.test("Walrus.appendForTopic() rejects on a full disk, and retains all other entries", async () => {
   const drive = newDrive();
   const walrus = await open(drive);
   const texts: string[] = [];
@@ -320,7 +320,7 @@ Deno.test("Walrus.appendForTopic() rejects on a full disk, and keeps all other e
   assert.deepEqual(await drain(await open(drive), "topic"), texts);
 });
 
-Deno.test("Walrus.open() refuses a directory that is open already", async () => {
+Deno.test("Walrus.open() rejects a directory that is already open", async () => {
   const dataDir = await Deno.makeTempDir();
   const walrus = await Walrus.open({ dataDir });
   await assert.rejects(Walrus.open({ dataDir }), { name: "DiskError", code: "Locked" });
@@ -393,7 +393,7 @@ Deno.test("Walrus.entries() waits for new entries, and stops when its signal abo
   assert.deepEqual(seen, ["0", "1", "2", "3", "4"]);
 });
 
-Deno.test("Walrus.entries() can be left while it waits for a new entry", async () => {
+Deno.test("Walrus.entries() can be cancelled while it waits for a new entry", async () => {
   const walrus = await open(newDrive());
   const entries = walrus.entries("topic");
   const next = entries.next();
@@ -402,7 +402,7 @@ Deno.test("Walrus.entries() can be left while it waits for a new entry", async (
   assert.deepEqual(await next, { done: true, value: undefined });
 });
 
-Deno.test("Walrus.entries() ends when the Walrus is closed, at any moment", async () => {
+Deno.test("Walrus.entries() ends whenever the Walrus is closed", async () => {
   for (let turns = 0; turns < 60; turns++) {
     const walrus = await open(newDrive());
     const reading = Array.fromAsync(walrus.entries("topic"));
@@ -414,7 +414,7 @@ Deno.test("Walrus.entries() ends when the Walrus is closed, at any moment", asyn
   }
 });
 
-Deno.test("Walrus keeps the read positions of several topics in a crash", async () => {
+Deno.test("Walrus retains the read positions of several topics after a crash", async () => {
   const drive = newDrive();
   let walrus = await open(drive);
   for (const topic of ["a", "b", "c"]) await walrus.batchAppendForTopic(topic, numbered(200));
@@ -466,7 +466,7 @@ Deno.test("Walrus.close() reports a failed background sync, and releases the dir
   drive.unmount(drive.mount());
 });
 
-Deno.test("Walrus repeats at most persistEvery entries after a crash, even with many reads at once", async () => {
+Deno.test("Walrus redelivers at most persistEvery entries after a crash, even with concurrent reads", async () => {
   const options = { persistEvery: 10 };
   const got: number[] = [];
   for (let steps = 0; steps < 30; steps++) {

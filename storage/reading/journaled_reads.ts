@@ -1,5 +1,5 @@
 /**
- * Reads of records that are in the journal and not in their log's extents yet. They come from memory.
+ * Reads journaled records, which are not yet in their log's extents, from their in-memory copies.
  *
  * @module
  */
@@ -10,8 +10,8 @@ import { ReadBuilder } from "./read_builder.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
 /**
- * Reads journaled records from a position or an offset on, which is in the first frame. Copies the bytes, because their
- * memory is reused. `reach`: the position after the last frame.
+ * Reads journaled records, starting at a position or offset within the first frame. `reach` is the end position of the
+ * last frame. The result is a copy, because the source buffers are reused.
  */
 export function readJournaled(
   frames: JournaledFrames,
@@ -30,14 +30,14 @@ export function readJournaled(
   return { ...result, bytes: result.bytes.slice() };
 }
 
-/** The position of the last frame with a control record; −1 if there is none. */
+/** Returns the position of the last frame that contains a control record, or -1 if there is none. */
 export function lastJournaledControl(frames: JournaledFrames): number {
   let last = -1;
   while (frames.next()) if (frames.count > frames.entryCount) last = frames.position;
   return last;
 }
 
-/** The position of the message at `offset` in packed records that begin at `first`. */
+/** Returns the position of the message at `offset`, given encoded records that start at `first`. */
 export function positionInBody(
   body: Uint8Array,
   first: Pick<LogPoint, "position" | "offset">,

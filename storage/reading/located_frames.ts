@@ -1,8 +1,8 @@
 /**
- * Reads records without their store, so that another thread can do it. The store only says where they are.
+ * Reads records from locations that `Log.locate` returned. It needs no store, so it can run on another thread.
  *
- * ⛔ Nothing keeps the store from giving that space to another log meanwhile. But each frame names its log, its extent and its
- * position, under a checksum. So a read returns records that the log has had at these positions, or fails.
+ * ⛔ The store may reassign the space to another log during the read. However, each frame's checksum covers its log id,
+ * extent and position. A read therefore either returns records that the log once had at these positions, or fails.
  *
  * @module
  */
@@ -12,20 +12,20 @@ import { DataFile, Extent, ExtentCursor, FRAME_HEADER_BYTES } from "../layout/mo
 import type { Crc32c, LocatedFrames, ReadFile, ReadResult } from "../common/mod.ts";
 import { ReadBuilder } from "./read_builder.ts";
 
-/** The frames are damaged or gone, or their file can't be read. `Log.read` finds out which it is. */
+/** The frames are corrupt or were freed, or their file is unreadable. `Log.read` can distinguish these cases. */
 export class UnreadableFramesError extends Error {
   override readonly name = "UnreadableFramesError";
 }
 
-/** What reads frames. */
+/** Dependencies of {@link readFrames}. */
 export interface FrameReaderParts {
   readonly readFile: ReadFile;
   readonly crc32c: Crc32c;
-  /** Memory for the reads. A result is valid until the next one is asked for. */
+  /** The read buffer. Each result is valid until the next one is requested. */
   readonly window: Uint8Array;
 }
 
-/** Yields all records that were located, in order. @throws {UnreadableFramesError} */
+/** Yields the located records in order. @throws {UnreadableFramesError} */
 export async function* readFrames(
   frames: LocatedFrames,
   parts: FrameReaderParts,
@@ -34,8 +34,8 @@ export async function* readFrames(
   for (let position = from; position < to;) {
     const out = new ReadBuilder(position, { maxBytes: Infinity, maxRecords: to - position });
     while (cursor.at.position < to) {
-      // The next load overwrites what was taken.
-      const verdict = cursor.tryJudge() ?? (out.count > 0 ? null : await cursor.judge());
+      // Yield collected records before loading more, because a load overwrites the window.
+      const verdict = cursor.tryValidate() ?? (out.count > 0 ? null : await cursor.validate());
       if (verdict !== "frame") break;
       out.take({ ...cursor.header, body: cursor.body() }, { at: cursor.at, reach: to });
       cursor.advance();
@@ -51,13 +51,13 @@ export async function* readFrames(
 }
 
 function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor {
-  const { at, endLocation, fileName: name, logId, place, salt } = frames, { window } = parts;
+  const { at, endLocation, fileName: name, logId, location, salt } = frames, { window } = parts;
   let last: { fileOffset: number; bytes: Uint8Array } = { fileOffset: 0, bytes: new Uint8Array(0) };
   const read = async (reads: readonly DiskRead[]) => {
     for (const read of reads) {
       const { buffer, bufferOffset, fileOffset, length } = read;
       const into = buffer.subarray(bufferOffset, bufferOffset + length);
-      // The last read has ended in this frame. No result has touched its beginning.
+      // Reuse the start of this frame from the previous read. No result has overwritten those bytes.
       const kept = last.bytes.subarray(fileOffset - last.fileOffset).subarray(0, length);
       into.set(kept);
       const rest = { fileOffset: fileOffset + kept.length, into: into.subarray(kept.length) };
@@ -78,7 +78,7 @@ function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor 
   return new ExtentCursor(extent, { disk: { read }, key: { crc: parts.crc32c, salt } }, {
     logId,
     at,
-    place,
+    location,
     endLocation,
     window,
     windowBytes: Math.max(window.length, FRAME_HEADER_BYTES),

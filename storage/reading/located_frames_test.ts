@@ -19,11 +19,11 @@ async function bytesAt({ random, store }: SimulatedStore, frames: LocatedFrames)
   for await (const { bytes } of readFrames(frames, { crc32c, readFile, window })) {
     parts.push(bytes.slice());
   }
-  assert.ok(readBytes <= frames.endLocation - frames.place, "no byte is read twice");
+  assert.ok(readBytes <= frames.endLocation - frames.location, "no byte is read twice");
   return concatBytes(parts);
 }
 
-/** Appends 100 records, some of them together. */
+/** Appends 100 records, some of them in batches. */
 async function filled({ clock, random, store }: SimulatedStore, name: string) {
   const log = store.create(name);
   while (log.endPosition < 100) {
@@ -34,7 +34,7 @@ async function filled({ clock, random, store }: SimulatedStore, name: string) {
   return log;
 }
 
-Deno.test("readFrames() returns what Log.read() does, from any position to any other", async () => {
+Deno.test("readFrames() returns the same as Log.read() for any range of positions", async () => {
   const site = await simulatedStore(), { clock, random } = site, log = await filled(site, "log");
   let located = 0;
   for (let from = 0; from < 100; from++) {
@@ -51,19 +51,19 @@ Deno.test("readFrames() returns what Log.read() does, from any position to any o
   assert.equal(await clock.settle(log.locate(100, 101)), null);
 });
 
-Deno.test("readFrames() fails for a damaged frame", async () => {
+Deno.test("readFrames() fails for a corrupt frame", async () => {
   const site = await simulatedStore(), { clock, drive } = site;
   const frames = (await clock.settle((await filled(site, "log")).locate(0, 100)))!;
   drive.flipBit(frames.fileName, frames.start + frames.endLocation - 20, 0);
   await assert.rejects(clock.settle(bytesAt(site, frames)), UnreadableFramesError);
 });
 
-Deno.test("readFrames() fails when another log has got the space, with the same positions", async () => {
+Deno.test("readFrames() fails when another log has reused the space with the same positions", async () => {
   const site = await simulatedStore(), { clock, store } = site;
   const frames = (await clock.settle((await filled(site, "first")).locate(0, 1)))!;
   await clock.settle(store.delete("first"));
   const other = (await clock.settle((await filled(site, "second")).locate(0, 1)))!;
-  // Wherever the store has put it: these are the bytes that a late read could meet.
+  // Regardless of the actual allocation, these are the bytes that a stale read could encounter.
   const { endLocation, fileName, start } = other,
     late = { ...frames, endLocation, fileName, start };
   await assert.rejects(clock.settle(bytesAt(site, late)), UnreadableFramesError);

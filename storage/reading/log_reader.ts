@@ -1,5 +1,5 @@
 /**
- * Reads records from a log's extents: finds the extent and the frame, and checks every frame.
+ * Reads records from a log's extents. Locates the extent and the frame, and validates every frame.
  *
  * @module
  */
@@ -27,32 +27,32 @@ import { lastJournaledControl, positionInBody, readJournaled } from "./journaled
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
 
-/** A record by its position, or an entry by its offset. */
-interface Wanted {
+/** The target of a read: a record position or a message offset. */
+interface ReadTarget {
   measure: "position" | "offset";
   at: number;
 }
 
-/** The log was cut or trimmed during the read, so the bytes may belong to others. The read starts again. */
+/** Thrown to restart a read after a concurrent truncation or trim, which may have reassigned the space. */
 class StaleRead {}
 
-/** What of a store is needed to read. */
+/** Dependencies of a {@link LogReader}. */
 type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> & {
   disk: Pick<Disk, "read">;
-  /** Gives a cold log its extents. Returns a promise only if it must read them. */
+  /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
   loadExtents: (log: LogState) => Promise<void> | undefined;
-  /** Brings a cold log back into the checkpoints. */
-  thaw: (log: LogState) => void;
+  /** Makes a cold log warm, so that checkpoints contain its image again. */
+  makeWarm: (log: LogState) => void;
 };
 
-/** Reads from the logs of one store. */
+/** Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs. */
 export class LogReader {
   readonly #store: ReaderParts;
-  readonly #walks = new Map<Extent, Promise<void>>();
-  #walking = 0;
-  /** Walks that wait for their turn. */
-  readonly #toWalk: (() => void)[] = [];
-  /** Treats what the device can't read as corrupt. Made for the first read that asks for that. */
+  readonly #scans = new Map<Extent, Promise<void>>();
+  #activeScans = 0;
+  /** Extent scans that are queued because of {@link SCANS_MAX}. */
+  readonly #queuedScans: (() => void)[] = [];
+  /** A reader that treats unreadable sectors as corrupt. Created on the first read with `treatsLostAsCorrupt`. */
   #salvage: LogReader | null = null;
   #inFlightCount = 0;
   #isClosed = false;
@@ -62,7 +62,7 @@ export class LogReader {
     this.#store = store;
   }
 
-  /** Refuses new reads. Resolves when the current ones, which need the files, are done. */
+  /** Rejects new reads, and waits for in-flight reads to finish so that the files can be closed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#salvage?.close();
@@ -81,9 +81,8 @@ export class LogReader {
   }
 
   /**
-   * The point of the log at a position, and where its extents would be cut there. ⛔ A batch is never divided:
-   * for a position inside one, this is the point before it. The caller must check whether the log has changed
-   * meanwhile: then the result is void.
+   * Returns the log point at a position, and its location in the extents. ⛔ A batch is never split, so a position
+   * inside a batch is rounded down to its start. The caller must discard the result if the log changed during the call.
    */
   pointAt(
     log: LogState,
@@ -109,8 +108,8 @@ export class LogReader {
     return this.#whileStale(log, from, async () => {
       const extent = log.extents[log.extentAt(from)];
       if (from >= log.extentsWritten.position || extent === undefined) return null;
-      // From its beginning on it needs no index, for which it may have to be read.
-      const { at, endLocation, place, reach } = from === extent.first.position
+      // A read from the start of an extent needs no index, which avoids a possible scan.
+      const { at, endLocation, location, reach } = from === extent.first.position
         ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
         : await this.#cursorAt(log, from);
       const written = Math.min(reach.position, log.extentsWritten.position);
@@ -122,9 +121,9 @@ export class LogReader {
         fileName: extent.file.name,
         start,
         at,
-        place,
+        location,
         endLocation,
-        lengthBytes: (endLocation - place) * (end - from) / (written - at.position),
+        lengthBytes: (endLocation - location) * (end - from) / (written - at.position),
         logId: log.id,
         journalEpoch,
         generation,
@@ -146,7 +145,7 @@ export class LogReader {
     });
   }
 
-  /** The last control record in the frame that begins at `position`; `null` if it was trimmed. */
+  /** Returns the last control record in the frame that starts at `position`, or `null` if it was trimmed. */
   async #lastControlIn(
     log: LogState,
     position: number,
@@ -162,8 +161,8 @@ export class LogReader {
   }
 
   /**
-   * Position of the extent's last frame with a control record before `position`; -1 if there is none, or if
-   * the log has changed. The caller must check for changes.
+   * Returns the position of the extent's last frame with a control record before `position`. Returns -1 if there is
+   * none or the read became stale, so the caller must check whether the log has changed.
    */
   async lastControlFrame(log: LogState, extent: Extent, position: number): Promise<number> {
     let last = -1;
@@ -181,17 +180,17 @@ export class LogReader {
     return last;
   }
 
-  /** The frame index of an extent. Scans the extent if it has none. */
+  /** Returns an extent's frame index, and builds it by a scan if necessary. */
   async ensureIndex(log: LogState, extentIndex: number): Promise<FrameIndex> {
     const extent = log.extents[extentIndex]!;
-    // Reads of other extents may drop it again before this one goes on.
+    // Loop, because reads of other extents may evict the index before this call resumes.
     while (extent.index === null) {
-      let walk = this.#walks.get(extent);
-      if (walk === undefined) {
-        walk = this.#walkInTurn(log, extent).finally(() => this.#walks.delete(extent));
-        this.#walks.set(extent, walk);
+      let scan = this.#scans.get(extent);
+      if (scan === undefined) {
+        scan = this.#scanQueued(log, extent).finally(() => this.#scans.delete(extent));
+        this.#scans.set(extent, scan);
       }
-      await walk;
+      await scan;
     }
     this.#store.indexes.markUsed(extent);
     return extent.index;
@@ -226,43 +225,43 @@ export class LogReader {
 
   async #readOnce(log: LogState, position: number, limits: ReadLimits): Promise<ReadResult> {
     if (position >= log.writtenPosition) return emptyResult(position, log.writtenOffset);
-    const wanted: Wanted = { measure: "position", at: position };
-    if (position >= log.extentsWritten.position) return this.#readJournaled(log, wanted, limits);
-    return await this.#readFrom(log, wanted, limits);
+    const target: ReadTarget = { measure: "position", at: position };
+    if (position >= log.extentsWritten.position) return this.#readJournaled(log, target, limits);
+    return await this.#readFrom(log, target, limits);
   }
 
-  #readJournaled(log: LogState, { at, measure }: Wanted, limits: ReadLimits): ReadResult {
+  #readJournaled(log: LogState, { at, measure }: ReadTarget, limits: ReadLimits): ReadResult {
     const frames = this.#store.journaled.framesOf(log, measure, at);
     return readJournaled(frames, { at, measure, reach: log.writtenPosition }, limits);
   }
 
-  /** Reads from the extents. */
-  async #readFrom(log: LogState, wanted: Wanted, limits: ReadLimits): Promise<ReadResult> {
-    const position = wanted.measure === "position" ? wanted.at : null;
+  /** Reads from the log's extents. */
+  async #readFrom(log: LogState, target: ReadTarget, limits: ReadLimits): Promise<ReadResult> {
+    const position = target.measure === "position" ? target.at : null;
     const cursor = position === null
-      ? await this.#cursorAtOffset(log, wanted.at, limits)
+      ? await this.#cursorAtOffset(log, target.at, limits)
       : await this.#cursorAt(log, position, limits);
     const reach = Math.min(cursor.reach.position, log.extentsWritten.position);
-    // Without a position there is none until the frame with the offset is found.
+    // For a read by offset, the position is unknown until the frame that contains the offset is found.
     let out = position === null ? null : new ReadBuilder(position, limits);
     while (cursor.at.position < reach && !out?.isFull) {
       const hasRecords = out !== null && out.count > 0;
-      let verdict = cursor.tryJudge();
+      let verdict = cursor.tryValidate();
       if (verdict === null) {
-        // If there are records already, the rest is left for the next read.
+        // Return the records collected so far instead of doing more I/O.
         if (hasRecords) break;
-        verdict = await cursor.judge();
+        verdict = await cursor.validate();
         this.#checkStale(log, cursor.extent, position);
       }
       if (verdict !== "frame") {
         if (hasRecords) break;
-        await this.#passCorruptRange(log, cursor, wanted);
+        await this.#passCorruptRange(log, cursor, target);
         continue;
       }
       const { at, header } = cursor;
       const body = cursor.body();
-      if (out === null && at.offset + header.entryCount > wanted.at) {
-        out = new ReadBuilder(positionInBody(body, at, wanted.at), limits);
+      if (out === null && at.offset + header.entryCount > target.at) {
+        out = new ReadBuilder(positionInBody(body, at, target.at), limits);
       }
       out?.take({ ...header, body }, { at, reach });
       cursor.advance();
@@ -276,7 +275,7 @@ export class LogReader {
     log: LogState,
     position: number,
   ): Promise<{ point: LogPoint; extentIndex: number; usedBytes: number }> {
-    // After the end of the extents: older records there were cut, and newer ones are in the journal.
+    // At or after the end of the extents, older records were truncated and newer ones are in the journal.
     if (position >= log.extentsWritten.position) {
       const last = log.extents.length - 1;
       const usedBytes = log.extents[last]?.usedBytes ?? 0;
@@ -285,7 +284,7 @@ export class LogReader {
     const cursor = await this.#cursorAt(log, position);
     const { extent } = cursor;
     while (cursor.at.position < cursor.reach.position) {
-      const verdict = cursor.tryJudge() ?? await cursor.judge();
+      const verdict = cursor.tryValidate() ?? await cursor.validate();
       this.#checkStale(log, extent, position);
       if (verdict !== "frame") {
         await this.#passCorruptRange(log, cursor, { measure: "position", at: position });
@@ -305,7 +304,7 @@ export class LogReader {
         before = reader.end;
       }
       point.payload += countRecords(body.subarray(0, before))!.payloadBytes;
-      const usedBytes = before === 0 ? cursor.place : cursor.end;
+      const usedBytes = before === 0 ? cursor.location : cursor.end;
       return { point, extentIndex: log.extents.indexOf(extent), usedBytes };
     }
     throw new StaleRead();
@@ -329,7 +328,7 @@ export class LogReader {
     offset: number,
     { maxBytes: moreBytes, window }: Pick<ReadLimits, "maxBytes" | "window"> = { maxBytes: 0 },
   ): Promise<ExtentCursor> {
-    // Of extents that begin at the same offset, only the last one has entries.
+    // If several extents start at the same offset, only the last one contains messages.
     let extentIndex = log.extents.length - 1;
     while (extentIndex > 0 && log.extents[extentIndex]!.first.offset > offset) extentIndex--;
     const extent = log.extents[extentIndex];
@@ -345,7 +344,7 @@ export class LogReader {
     log: LogState,
     { extent, point, moreBytes, window }: {
       extent: Extent;
-      point: (LogPoint & { place: number }) | null;
+      point: (LogPoint & { location: number }) | null;
       moreBytes: number;
       window?: Uint8Array | undefined;
     },
@@ -355,86 +354,87 @@ export class LogReader {
       logId: log.id,
       reach: log.extentEnd(log.extents.indexOf(extent)),
       at: point ?? extent.first,
-      place: point?.place ?? 0,
+      location: point?.location ?? 0,
       endLocation: extent.usedBytes,
       windowBytes: indexStrideBytes + moreBytes,
       window,
     });
   }
 
-  /** Freed space may hold anything, so it must not be taken for damage. */
+  /** Restarts the read if the extent was freed. Freed space may contain any data, which is not corruption. */
   #checkStale(log: LogState, extent: Extent, position: number | null): void {
-    if (extent.isGone || log.isClosed) throw new StaleRead();
+    if (extent.isFreed || log.isClosed) throw new StaleRead();
     if (position !== null && position >= log.extentsWritten.position) throw new StaleRead();
   }
 
-  /** ⛔ Space that was cut from a log may belong to another one now, so it is not this log's damage. */
-  #checkCut(log: LogState, extent: Extent, position: number): void {
+  /** ⛔ Restarts a read past the extent's end. Truncated space may belong to another log, and is not corrupt. */
+  #checkTruncated(log: LogState, extent: Extent, position: number): void {
     const end = log.extentEnd(log.extents.indexOf(extent));
     if (position >= end.position) throw new StaleRead();
   }
 
-  /** Skips damage on the way to the wanted record. @throws {CorruptionError} if the record itself is lost. */
-  async #passCorruptRange(log: LogState, cursor: ExtentCursor, wanted: Wanted): Promise<void> {
+  /** Skips a corrupt range before the requested record. @throws {CorruptionError} if the range contains the record. */
+  async #passCorruptRange(log: LogState, cursor: ExtentCursor, target: ReadTarget): Promise<void> {
     const error = await this.#corruptRangeAt(log, cursor);
-    if (cursor.at[wanted.measure] > wanted.at) throw error;
+    if (cursor.at[target.measure] > target.at) throw error;
   }
 
-  /** Notes that the frame at the cursor is corrupt, and moves to where the log continues. Returns the error. */
+  /** Records the current frame as corrupt, advances the cursor to the next valid frame, and returns the error. */
   async #corruptRangeAt(log: LogState, cursor: ExtentCursor): Promise<CorruptionError> {
     const { extent } = cursor;
     const first = { ...cursor.at };
-    const fileOffset = extent.start + cursor.place;
-    this.#checkCut(log, extent, first.position);
+    const fileOffset = extent.start + cursor.location;
+    this.#checkTruncated(log, extent, first.position);
     const next = await cursor.skipCorruptRange();
     this.#checkStale(log, extent, null);
-    this.#checkCut(log, extent, first.position);
-    // ⛔ C4. Its record doesn't have the damage.
-    if (log.cold !== null) this.#store.thaw(log);
+    this.#checkTruncated(log, extent, first.position);
+    // ⛔ C4. Make the log warm, because its cold record does not include the corrupt range.
+    if (log.cold !== null) this.#store.makeWarm(log);
     log.addCorruptRange({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
-    if (extent.index !== null && cursor.place < cursor.endLocation) {
+    if (extent.index !== null && cursor.location < cursor.endLocation) {
       if (extent.index === FrameIndex.NO_POINTS) extent.index = new FrameIndex();
-      extent.index.insert(cursor.at, cursor.place);
+      extent.index.insert(cursor.at, cursor.location);
     }
     return new CorruptionError(log.name, first.position, extent.file.name, fileOffset);
   }
 
-  async #walkInTurn(log: LogState, extent: Extent): Promise<void> {
-    if (this.#walking < WALKS_MAX) this.#walking++;
-    else await new Promise<void>((resolve) => this.#toWalk.push(resolve));
+  async #scanQueued(log: LogState, extent: Extent): Promise<void> {
+    if (this.#activeScans < SCANS_MAX) this.#activeScans++;
+    else await new Promise<void>((resolve) => this.#queuedScans.push(resolve));
     try {
       this.#checkStale(log, extent, null);
-      await this.#walk(log, extent);
+      await this.#scan(log, extent);
     } finally {
-      const next = this.#toWalk.shift();
-      if (next === undefined) this.#walking--;
+      const next = this.#queuedScans.shift();
+      if (next === undefined) this.#activeScans--;
       else next();
     }
   }
 
-  async #walk(log: LogState, extent: Extent): Promise<void> {
+  async #scan(log: LogState, extent: Extent): Promise<void> {
     const index = new FrameIndex();
-    // ⛔ The next extent may begin after frames that have a place in this one, and are not written yet.
+    // ⛔ The extent may end with frames that are allocated but not yet written. Do not scan those.
     const { position } = log.extentEnd(log.extents.indexOf(extent));
     const reach = Math.min(position, log.extentsWritten.position);
     await this.#visitFrames(log, extent, reach, (cursor, isAfterCorruptRange) => {
-      const isDue = cursor.place - index.lastFrameLocation >= this.#store.limits.indexStrideBytes;
-      if (isDue || isAfterCorruptRange) index.add(cursor.at, cursor.place);
+      const isDue =
+        cursor.location - index.lastFrameLocation >= this.#store.limits.indexStrideBytes;
+      if (isDue || isAfterCorruptRange) index.add(cursor.at, cursor.location);
     });
     extent.index = index.size === 0 ? FrameIndex.NO_POINTS : index;
   }
 
-  /** Calls `visit` for each frame of an extent that begins before `reach`, and notes what is damaged. */
+  /** Calls `visit` for each frame of an extent that starts before `reach`, and records corrupt ranges. */
   async #visitFrames(
     log: LogState,
     extent: Extent,
     reach: number,
     visit: (cursor: ExtentCursor, isAfterCorruptRange: boolean) => void,
   ): Promise<void> {
-    const cursor = this.#cursor(log, { extent, point: null, moreBytes: WALK_WINDOW_BYTES });
+    const cursor = this.#cursor(log, { extent, point: null, moreBytes: SCAN_WINDOW_BYTES });
     let isAfterCorruptRange = false;
     while (cursor.at.position < reach) {
-      const verdict = cursor.tryJudge() ?? await cursor.judge();
+      const verdict = cursor.tryValidate() ?? await cursor.validate();
       this.#checkStale(log, extent, null);
       if (verdict === "frame") {
         visit(cursor, isAfterCorruptRange);
@@ -445,21 +445,21 @@ export class LogReader {
   }
 }
 
-/** Bytes to read at a time when scanning an extent. */
-const WALK_WINDOW_BYTES = 1 << 20;
+/** Read size for extent scans, in bytes. */
+const SCAN_WINDOW_BYTES = 1 << 20;
 /**
- * Extents that are scanned at the same time. ⛔ A failover asks for the ends of thousands of logs at once. If all were scanned
- * together, they would take gigabytes of memory, and none would be done before the others give up.
+ * Maximum number of concurrent extent scans. ⛔ A failover reads the ends of thousands of logs. Unbounded, these scans
+ * would use gigabytes of memory, and none would finish before the requesting nodes time out.
  */
-const WALKS_MAX = 16;
-/** A read that meets a cut or a trim starts again. More attempts than this mean a bug. */
+const SCANS_MAX = 16;
+/** Maximum number of attempts for a read that races with truncations or trims. Exceeding it indicates a bug. */
 const STALE_READS_MAX = 1000;
 
 /**
- * The error for a record that no extent has. It is lost if its extent was freed because nothing else was left
- * in it. Otherwise the log has changed.
+ * Returns the error for a record that precedes all extents. The record is lost if it is in a corrupt range whose extent
+ * was freed. Otherwise the log has changed, and the read is stale.
  */
-function errorBeforeAll(log: LogState, { measure, at }: Wanted): CorruptionError | StaleRead {
+function errorBeforeAll(log: LogState, { measure, at }: ReadTarget): CorruptionError | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);
   if (damage === undefined) return new StaleRead();
   const { first, fileNumber, fileOffset } = damage;
@@ -478,19 +478,19 @@ function hasControlBefore(body: Uint8Array, first: number, position: number): bo
 export function checkRange(log: LogState, position: number): void {
   if (position >= log.start.position && position <= log.endPosition) return;
   throw new OutOfRangeError(
-    `Log ${log.name} has records ${log.start.position} to ${log.endPosition}, not ${position}.`,
+    `Position ${position} is out of range for log ${log.name}, which spans ${log.start.position} to ${log.endPosition}.`,
   );
 }
 
 /**
- * Checked in each attempt: the message may be cut or trimmed during the search.
+ * Called for each attempt, because the message may be truncated or trimmed during the lookup.
  *
  * @throws {OutOfRangeError}
  */
 function checkOffset(log: LogState, offset: number): void {
   if (offset >= log.start.offset && offset < log.writtenOffset) return;
   throw new OutOfRangeError(
-    `Log ${log.name} has entries ${log.start.offset} to ${log.writtenOffset}, not ${offset}.`,
+    `Offset ${offset} is out of range for log ${log.name}, which spans ${log.start.offset} to ${log.writtenOffset}.`,
   );
 }
 

@@ -10,7 +10,7 @@ Deno.test("Log.read() reports trimmed records as out of range, even if their fil
   for (let seed = 1; seed <= 40; seed++) {
     const { clock, drive, store } = await simulatedStore(seed);
     const log = store.create("log");
-    // Each entry is larger than the first window, so each read needs two reads of the disk.
+    // Each entry is larger than the first window, so each read needs two disk reads.
     for (let i = 0; i < 12; i++) await clock.settle(log.append(batchOf(new Uint8Array(20_000))));
     drive.latencyMs = { min: 0, max: 15 };
     const reads = Array.from(
@@ -26,7 +26,7 @@ Deno.test("Log.read() reports trimmed records as out of range, even if their fil
 
 const CHANGED_ENTRIES = 20;
 
-/** Searches for an entry while a change removes it. Returns the unexpected results. */
+/** Looks up an entry while a concurrent change removes it. Returns the unexpected results. */
 async function lookDuring(change: (log: Log) => Promise<void>, offset: number): Promise<unknown> {
   const clock = new RealClock();
   const drive = newDrive();
@@ -49,12 +49,12 @@ async function lookDuring(change: (log: Log) => Promise<void>, offset: number): 
   return answers.filter((answer) => answer !== offset && !(answer instanceof OutOfRangeError));
 }
 
-Deno.test("Log.readFromOffset() reports an entry as out of range if it is removed during the search", async () => {
+Deno.test("Log.readFromOffset() reports an entry as out of range if it is removed during the lookup", async () => {
   assert.deepEqual(await lookDuring((log) => log.trimHead(CHANGED_ENTRIES), 3), []);
   assert.deepEqual(await lookDuring((log) => log.truncateTail(2), 3), []);
 });
 
-Deno.test("Log.readFromOffset() reports no damage if a cut gave the space to another log during the search", async () => {
+Deno.test("Log.readFromOffset() reports no corruption if another log reuses truncated space during the lookup", async () => {
   let disk!: Disk;
   const store = await open(newDrive(), { wrap: (mounted) => disk = mounted });
   const log = store.create("log");
@@ -81,7 +81,7 @@ Deno.test("Log.readFromOffset() reports no damage if a cut gave the space to ano
 
 const LARGE_BYTES = 2 * 1024 * 1024;
 
-Deno.test("Log.read() never returns a large record that was cut and replaced", async () => {
+Deno.test("Log.read() never returns a large record that was truncated and replaced", async () => {
   const store = await open(newDrive(), { limits: {} });
   const log = store.create("log");
   const append = (value: number) => {
@@ -96,7 +96,7 @@ Deno.test("Log.read() never returns a large record that was cut and replaced", a
   };
   await append(1);
   assert.equal(await valueAt(1), 1);
-  // The small record stays, and with it the extent.
+  // The small record is retained, and so is its extent.
   await log.truncateTail(1);
   await append(2);
   assert.deepEqual([await valueAt(1), await valueAt(0), await valueAt(2)], [2, 1, 2]);
@@ -110,7 +110,7 @@ function mustBeDiskError(error: unknown): null {
   return null;
 }
 
-/** Reads all entries one by one. Returns how many reads failed. */
+/** Reads all entries one by one. Returns the number of failed reads. */
 async function readAll(log: Log): Promise<number> {
   let unread = 0;
   for (let position = 0; position < ENTRIES; position++) {
@@ -121,7 +121,7 @@ async function readAll(log: Log): Promise<number> {
   return unread;
 }
 
-Deno.test("LogStore never takes a failed read for corruption or for a log's end", async () => {
+Deno.test("LogStore never mistakes a failed read for corruption or for a log's end", async () => {
   let tried = 0, failedOpenings = 0, failedReads = 0;
   for (let struck = true; struck; tried++) {
     const drive = newDrive();
@@ -151,7 +151,7 @@ Deno.test("LogStore never takes a failed read for corruption or for a log's end"
   assert(failedOpenings > 2 && failedReads > 2, `${failedOpenings} and ${failedReads}`);
 });
 
-Deno.test("Log.read() finds entries in extents whose index was dropped, also while they grow", async () => {
+Deno.test("Log.read() finds entries in extents whose index was evicted, even while they grow", async () => {
   const drive = newDrive({ latencyMs: { min: 0, max: 1 } });
   const store = await open(drive, { limits: { ...TINY_LIMITS, indexPointsMax: 2 } });
   const logs = ["a", "b"].map((name) => store.create(name));
@@ -163,7 +163,7 @@ Deno.test("Log.read() finds entries in extents whose index was dropped, also whi
     let isAppended = false;
     const appended = Promise.all(logs.map((log) => log.append(batch)))
       .then(() => isAppended = true);
-    // At the same time, so that each read drops the indexes that others need.
+    // Read concurrently, so that each read evicts indexes that others need.
     while (end > 0 && !isAppended) {
       await Promise.all(logs.flatMap((log) =>
         [0, end >> 1, end - 1].map(async (position) => {
@@ -178,7 +178,7 @@ Deno.test("Log.read() finds entries in extents whose index was dropped, also whi
   await store.close();
 });
 
-Deno.test("Log.read() scans only some extents at a time, however many logs are read", async () => {
+Deno.test("Log.read() limits the number of concurrent extent scans", async () => {
   const drive = newDrive({ latencyMs: { min: 1, max: 2 } });
   const names = Array.from({ length: 200 }, (_, i) => `log ${i}`);
   const first = await open(drive);

@@ -1,6 +1,6 @@
 /**
- * Reads records from extents and from the journal, and checks the checksum of each frame (`log_reader.ts`).
- * `located_frames.ts` does so in another thread. Uses `common/`, `layout/` and the state of logs in `writing/`.
+ * The read path. `log_reader.ts` reads records from extents and the journal, and verifies frame checksums.
+ * `located_frames.ts` reads extents from another thread. Uses `common/`, `layout/` and the log state in `writing/`.
  *
  * @module
  */

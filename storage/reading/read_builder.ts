@@ -8,22 +8,21 @@ import { assert } from "../../world/mod.ts";
 import type { LogPoint } from "../layout/mod.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
-/** A frame that was read. */
+/** The contents of a validated frame. */
 interface TakenFrame {
   count: number;
   entryCount: number;
-  /** Packed records. */
+  /** Encoded records. */
   body: Uint8Array;
-  /** Its last batch continues in the next frame. */
+  /** Whether the frame's last append continues in the next frame. */
   isContinued: boolean;
 }
 
-/** Collects the records of frames, without the frames' headers. */
+/** Collects records from frames into a {@link ReadResult}, up to the read's limits. Frame headers are omitted. */
 export class ReadBuilder {
   count = 0;
   isFull = false;
   readonly #position: number;
-  /** Grows by what comes before the wanted message in its record: the caller skips that. */
   readonly #maxBytes: number;
   readonly #maxRecords: number;
   readonly #wholeFrames: boolean;
@@ -44,7 +43,7 @@ export class ReadBuilder {
     this.#wholeFrames = wholeFrames;
   }
 
-  /** Takes the wanted records of the frame at `at`. Records at or after `reach` don't count. */
+  /** Adds the requested records of the frame at `at`. Ignores records at or after `reach`. */
   take(frame: TakenFrame, { at, reach }: { at: Readonly<LogPoint>; reach: number }): void {
     const { count, entryCount, body } = frame;
     const end = at.position + count;
@@ -64,7 +63,7 @@ export class ReadBuilder {
     }
   }
 
-  /** @param mayMove The frames are in order in one buffer that nobody else needs. */
+  /** @param mayMove Whether the frames are in order in one buffer that may be overwritten. */
   finish({ mayMove, isCutShort = false }: { mayMove: boolean; isCutShort?: boolean }): ReadResult {
     const only = this.#parts[0];
     const bytes = this.#parts.length === 1 && only !== undefined
@@ -133,7 +132,7 @@ export class ReadBuilder {
     return bytes;
   }
 
-  /** Overwrites the headers between the records. Cheaper than new memory, which must be zeroed first. */
+  /** Compacts the records in place, over the frame headers. This is cheaper than allocating a zeroed buffer. */
   #moved(): Uint8Array {
     const first = this.#parts[0];
     if (first === undefined) return new Uint8Array(0);
@@ -141,7 +140,7 @@ export class ReadBuilder {
     const bytes = new Uint8Array(buffer, byteOffset, this.#bytes);
     let at = 0;
     for (const part of this.#parts) {
-      assert(part.buffer === buffer && part.byteOffset >= byteOffset + at, "parts stand in order");
+      assert(part.buffer === buffer && part.byteOffset >= byteOffset + at, "slices are in order");
       if (at > 0) bytes.set(part, at);
       at += part.length;
     }

@@ -1,6 +1,6 @@
 /**
- * Reads as much as a failing disk can still give. Replaces unreadable blocks by bytes that are no valid frame,
- * so that callers see exactly these places as corrupt.
+ * Reads as much as possible from a failing disk. Unreadable blocks are filled with bytes that cannot form a valid
+ * frame, so that callers treat exactly those ranges as corrupt.
  *
  * @module
  */
@@ -8,10 +8,10 @@
 import type { Disk, DiskRead } from "../../world/mod.ts";
 import { BLOCK_BYTES, isLostSector } from "../layout/mod.ts";
 
-/** Not zeroes: they would mark the end of a log. */
+/** The fill byte for unreadable blocks. It is nonzero, because zeroes mark the end of a log. */
 const UNREADABLE_BYTE = 0xff;
 
-/** Reads everything except blocks with a lost sector. The system reads whole blocks. */
+/** Wraps a disk and skips blocks that contain an unreadable sector. The kernel reads whole blocks. */
 export class SalvageReader implements Pick<Disk, "read"> {
   readonly #disk: Pick<Disk, "read">;
 
@@ -24,7 +24,7 @@ export class SalvageReader implements Pick<Disk, "read"> {
     for (const read of reads) await this.#readAround(read);
   }
 
-  /** Halves the range again and again, down to the blocks that can't be read. */
+  /** Bisects the range recursively to isolate the unreadable blocks. */
   async #readAround(read: DiskRead): Promise<void> {
     if (await this.#tryRead([read])) return;
     const { file, fileOffset, buffer, bufferOffset, length } = read;

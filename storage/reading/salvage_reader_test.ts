@@ -28,10 +28,10 @@ const FILE_BYTES = 10 * BLOCK_BYTES + 100;
 
 async function readOne(
   disk: Pick<Disk, "read">,
-  place: { file: DiskFile; fileOffset: number; length: number },
+  location: { file: DiskFile; fileOffset: number; length: number },
 ): Promise<Uint8Array> {
-  const buffer = new Uint8Array(place.length);
-  const read = { ...place, buffer, bufferOffset: 0, got: 0 };
+  const buffer = new Uint8Array(location.length);
+  const read = { ...location, buffer, bufferOffset: 0, got: 0 };
   await disk.read([read]);
   return buffer.subarray(0, read.got);
 }
@@ -41,23 +41,23 @@ Deno.test("SalvageReader.read() returns every byte except those in unreadable bl
   drive.putFile(dataFileName(1), new Uint8Array(FILE_BYTES).map((_, at) => at % 251));
   const disk = drive.mount();
   const file = await disk.open(dataFileName(1), { create: false });
-  const place = fc.record({
+  const location = fc.record({
     fileOffset: fc.nat(FILE_BYTES - 1),
     length: fc.integer({ min: 1, max: FILE_BYTES }),
   });
   await fc.assert(
-    fc.asyncProperty(place, fc.array(fc.nat(10), { maxLength: 4 }), async (place, bad) => {
-      const expected = await readOne(disk, { file, ...place });
+    fc.asyncProperty(location, fc.array(fc.nat(10), { maxLength: 4 }), async (location, bad) => {
+      const expected = await readOne(disk, { file, ...location });
       for (const at of expected.keys()) {
-        if (bad.includes(Math.floor((place.fileOffset + at) / BLOCK_BYTES))) expected[at] = 0xff;
+        if (bad.includes(Math.floor((location.fileOffset + at) / BLOCK_BYTES))) expected[at] = 0xff;
       }
       const salvage = new SalvageReader(withBadBlocks(disk, bad));
-      assert.deepEqual(await readOne(salvage, { file, ...place }), expected);
+      assert.deepEqual(await readOne(salvage, { file, ...location }), expected);
     }),
   );
 });
 
-Deno.test("verifyStore() reports what an unreadable block has destroyed, and reads the rest", async () => {
+Deno.test("verifyStore() reports the records in an unreadable block, and reads the remainder", async () => {
   const count = 40;
   const limits = { ...TINY_LIMITS, fileBytesMin: 1 << 20, fileBytesMax: 1 << 20 };
   const drive = newDrive();

@@ -19,8 +19,8 @@ const lengthsOf = async (store: LogStore, name: string) =>
   (await payloadsOf(store.get(name))).map(({ length }) => length);
 
 /**
- * An entry full of frames in which everything but the salt is right: the log, the journal epoch, the
- * generation, ascending positions, the checksum. The salt never leaves the store's files.
+ * Builds an entry of forged frames that are valid except for the salt: they have the correct log id, journal epoch
+ * and generation, ascending positions, and a checksum. The salt never leaves the store's files.
  */
 function forge(
   marks: { journalEpoch: number; generation: number; salt: number },
@@ -31,7 +31,7 @@ function forge(
   const frameBytes = FRAME_HEADER_BYTES + FORGED_BODY_BYTES;
   const key = { crc: crc32cByTables, salt: marks.salt };
   let position = 3;
-  // The entry begins 4 bytes after a multiple of 8. Frames are only looked for at such multiples.
+  // The entry starts 4 bytes after a multiple of 8. Recovery searches for frames only at multiples of 8.
   for (let at = 4; at + frameBytes <= bytes.length; at += frameBytes, position++) {
     const header: FrameHeader = {
       bodyBytes: FORGED_BODY_BYTES,
@@ -52,7 +52,7 @@ function forge(
   return bytes;
 }
 
-/** A killed store whose log `a` has two entries and the forged one, and the marks of its frames. */
+/** Creates a killed store whose log `a` has two entries and the forged one. Also returns its frames' ids. */
 async function storeWith(makeEntry: (own: { salt: number; journalEpoch: number }) => Uint8Array) {
   const drive = newDrive();
   const store = await open(drive, { limits: {} });
@@ -69,7 +69,7 @@ async function storeWith(makeEntry: (own: { salt: number; journalEpoch: number }
   return { drive, salt, journalEpoch };
 }
 
-/** Finds the frame with the large entry: its file, its place and its generation. */
+/** Returns the file, location and generation of the frame with the large entry. */
 function findLarge(drive: SimDrive): { name: string; at: number; generation: number } {
   for (const name of drive.names()) {
     if (!name.startsWith("data-")) continue;
@@ -100,7 +100,7 @@ async function survives(drive: SimDrive, isWhole: boolean): Promise<void> {
 for (const isWhole of [true, false]) {
   const how = isWhole ? "whole" : "torn";
   Deno.test(`Recovery accepts no forged frames in the payload of a ${how} 12 MiB entry`, async () => {
-    // The first store shows which generation the second one's large entry will have.
+    // The first store reveals the generation that the second store's large entry will have.
     const { generation } = findLarge((await storeWith(() => new Uint8Array(ENTRY_BYTES))).drive);
     const { drive } = await storeWith(({ salt, journalEpoch }) =>
       forge({ journalEpoch, generation, salt: salt + 1 })
@@ -112,7 +112,7 @@ for (const isWhole of [true, false]) {
   });
 }
 
-Deno.test("Recovery would accept forged frames with the right salt, so the forgery is good", async () => {
+Deno.test("Recovery would accept forged frames with the correct salt, which validates the forgery", async () => {
   const { generation } = findLarge((await storeWith(() => new Uint8Array(ENTRY_BYTES))).drive);
   const { drive } = await storeWith(({ salt, journalEpoch }) =>
     forge({ journalEpoch, generation, salt }, { logs: 1 })

@@ -1,9 +1,9 @@
 /**
- * Finds out whether a journal that looks torn continues elsewhere.
+ * Determines whether an apparently torn journal continues in another extent.
  *
- * Each journal extent ends with a link: the record of the next one. If the link is corrupt, the journal
- * seems to end there, and everything acknowledged since would be cut as a torn tail. So before a cut,
- * recovery searches the free space for further extents of this journal.
+ * Each journal extent ends with a link, which is the catalog record of the next extent. If the link is corrupt, the
+ * journal appears to end there, and all later acknowledged data would be truncated as a torn tail. Before truncating,
+ * recovery therefore searches the free space for later extents of the same journal.
  *
  * @module
  */
@@ -34,17 +34,17 @@ import {
 import { LINK_BODY_BYTES, LINK_BYTES, RECORDS_RESERVE_BYTES } from "../writing/mod.ts";
 import { RECORD_HEADER_BYTES } from "../common/mod.ts";
 
-/** Bytes of free space to read at a time. */
+/** Read size for the search of free space, in bytes. */
 const SEARCH_BYTES = 4 << 20;
-/** One progress line is logged per this many bytes. */
+/** Bytes searched between progress log lines. */
 const PROGRESS_BYTES = 1 << 30;
-/** Bytes to read first where a journal extent seems to begin. */
+/** Size of the first read of a candidate journal extent, in bytes. */
 const WINDOW_BYTES = 1 << 16;
 
-/** What the search works with. */
+/** Dependencies of the search. */
 type ContinuationWorld = RecoveryParts & {
   logger: Logger;
-  /** The space of the logs whose images have no extents. */
+  /** Space of the cold logs, whose images list no extents. */
   coldRanges: readonly ExtentLocation[];
 };
 
@@ -55,12 +55,12 @@ interface Range {
 }
 
 /**
- * Whether later frames of this journal epoch were found elsewhere. `synced`: one of them was written after
- * records behind the seeming end had been synced. `unsynced`: there are some, but none shows that.
+ * The result of the search. `synced`: a later frame of this epoch shows that records after the apparent end were
+ * synced. `unsynced`: later frames exist, but none shows such a sync. `no`: no later frames exist.
  */
 type Continuation = "synced" | "unsynced" | "no";
 
-/** Searches for frames after the journal's seeming end, `position`. `image` is the state up to there. */
+/** Searches for frames after the journal's apparent end, and returns that `position`. `image` is the state there. */
 export async function findContinuation(
   image: StoreImage,
   world: ContinuationWorld,
@@ -76,7 +76,7 @@ export async function findContinuation(
   return { isContinued: await search.searchFreeSpace(unclaimed(image, world)), position };
 }
 
-/** A link is written when the next frame does not fit. It may be the bad frame, or follow it. */
+/** Returns whether the extent is full enough that the bad frame, or the one after it, could be a link. */
 function endsWhereLinkMayBe({ sizeBytes, usedBytes }: ExtentImage, limits: StorageLimits): boolean {
   const { frameBytesTarget, extentWriteBytesMin } = limits;
   const longest = frameBytes(frameBytesTarget + extentWriteBytesMin);
@@ -84,10 +84,9 @@ function endsWhereLinkMayBe({ sizeBytes, usedBytes }: ExtentImage, limits: Stora
 }
 
 /**
- * Whether the bad frame may be a link, or may have one after it. A corrupt frame may have any content. But
- * suppose that all its header fields are right, it has neither a link's length nor a link's record, and only
- * zeroes follow it: then it is a frame whose write was cut short, and the free space need not be searched.
- * If the end of the frame is zeroes too, a lost sector may have been a link.
+ * Returns whether the bad frame could be a link or precede one. The search is skipped only for an evident torn write:
+ * the header fields are all valid, neither the length nor the record matches a link, and only zeroes follow the frame.
+ * If the frame also ends in zeroes, a lost sector may have contained a link.
  */
 async function mayBeLink(
   { journalEpoch, generation, fileNumber, start, sizeBytes, usedBytes }: ExtentImage,
@@ -129,7 +128,7 @@ function isLinkRecord(bytes: Uint8Array): boolean {
   }
 }
 
-/** Space in the files that no known log has: ascending ranges, with aligned starts. */
+/** Returns the ranges of each file that no known log owns, in ascending order and with aligned starts. */
 function unclaimed(
   { logs }: StoreImage,
   { coldRanges, files }: ContinuationWorld,
@@ -165,14 +164,14 @@ class ContinuationSearch {
   readonly #header: FrameHeader = new FrameHeader();
   readonly #buffer: Uint8Array;
   readonly #view: DataView;
-  /** Frames after the journal's end were found, but none shows that anything there was synced. */
+  /** Whether frames were found after the journal's end, none of which shows a sync beyond that end. */
   #hasUnsynced = false;
 
   constructor(
     last: ExtentImage,
     { world, end }: { world: ContinuationWorld; end: Readonly<LogPoint> },
   ) {
-    assert(SEARCH_BYTES % EXTENT_ALIGN_BYTES === 0, "each window begins where an extent may begin");
+    assert(SEARCH_BYTES % EXTENT_ALIGN_BYTES === 0, "each window starts on an extent boundary");
     this.#last = last;
     this.#world = world;
     this.#end = end;
@@ -180,30 +179,30 @@ class ContinuationSearch {
     this.#view = new DataView(this.#buffer.buffer);
   }
 
-  /** Checks each place where an extent may begin. */
+  /** Checks every aligned location at which an extent could start. */
   async searchFreeSpace(free: ReadonlyMap<DataFile, readonly Range[]>): Promise<Continuation> {
     const { logger } = this.#world;
     let bytes = 0;
     for (const { start, end } of [...free.values()].flat()) bytes += end - start;
-    const text = "the journal ends in a bad frame: searching the free space for its continuation";
+    const text = "journal ends in an invalid frame; searching free space for a continuation";
     logger.log("info", text, { bytes });
-    let looked = 0, told = 0;
+    let searchedBytes = 0, loggedBytes = 0;
     for (const [file, ranges] of free) {
       for (const { start, end } of ranges) {
         for (let at = start; at < end; at += SEARCH_BYTES) {
           const length = Math.min(SEARCH_BYTES, end - at);
           if (await this.#isBetween(file, at, length)) return "synced";
-          looked += length;
-          if (looked - told < PROGRESS_BYTES) continue;
-          told = looked;
-          logger.log("info", "searching the free space for the journal's continuation", {
-            looked,
+          searchedBytes += length;
+          if (searchedBytes - loggedBytes < PROGRESS_BYTES) continue;
+          loggedBytes = searchedBytes;
+          logger.log("info", "searching free space for a journal continuation", {
+            searchedBytes,
             bytes,
           });
         }
       }
     }
-    logger.log("info", "the free space has no continuation of the journal", { bytes });
+    logger.log("info", "found no journal continuation in free space", { bytes });
     return this.#hasUnsynced ? "unsynced" : "no";
   }
 
@@ -217,7 +216,7 @@ class ContinuationSearch {
     return false;
   }
 
-  /** Skips blocks that can't be read. Recovery reads the journal's own extents elsewhere. */
+  /** Searches block by block, and skips unreadable blocks. The journal's known extents are read separately. */
   async #isInAnyBlock(file: DataFile, start: number, length: number): Promise<boolean> {
     let bad = 0, firstBad = 0;
     for (let at = start; at < start + length; at += EXTENT_ALIGN_BYTES) {
@@ -226,13 +225,13 @@ class ContinuationSearch {
       if (got !== FRAME_HEADER_BYTES || !this.#isNext(0)) continue;
       if (await this.#isAt(file, at)) return true;
     }
-    const text = "free space can't be read: it may hold a continuation of the journal";
+    const text = "failed to read free space; it may contain a journal continuation";
     const where = { file: file.name, fileOffset: firstBad, blocks: bad };
     this.#world.logger.log("warn", text, where);
     return false;
   }
 
-  /** Returns the number of bytes read into the buffer; `null` after a read error. */
+  /** Returns the number of bytes read into the buffer, or `null` after a media error. */
   async #tryRead(file: DiskFile, fileOffset: number, length: number): Promise<number | null> {
     const read = { file, fileOffset, buffer: this.#buffer, bufferOffset: 0, length, got: 0 };
     try {
@@ -244,7 +243,7 @@ class ContinuationSearch {
     }
   }
 
-  /** Whether the loaded bytes at `at` begin like a later extent of the journal. */
+  /** Returns whether the buffer at `at` holds a frame header of a later journal extent. */
   #isNext(at: number): boolean {
     const header = this.#header;
     decodeFrameHeader(this.#view, at, header);
@@ -254,20 +253,20 @@ class ContinuationSearch {
       Number.isSafeInteger(header.firstPosition);
   }
 
-  /** Whether the frames from this header on show that records after the journal's end were synced. */
+  /** Returns whether the frames starting at this header show that records after the journal's end were synced. */
   async #isAt(file: DataFile, start: number): Promise<boolean> {
     const header = this.#header;
     const at = { position: header.firstPosition, offset: header.firstOffset, payload: 0 };
     const sizeBytes = file.sizeBytes - start;
-    const place = { fileNumber: file.number, start, sizeBytes };
-    const image = { ...this.#last, ...place, generation: header.generation, first: at };
+    const location = { fileNumber: file.number, start, sizeBytes };
+    const image = { ...this.#last, ...location, generation: header.generation, first: at };
     const cursor = cursorOver(image, this.#world, {
       logId: CATALOG_LOG_ID,
       at,
-      place: 0,
+      location: 0,
       windowBytes: WINDOW_BYTES,
     });
-    while (await cursor.judge() === "frame") {
+    while (await cursor.validate() === "frame") {
       const { firstPosition, lag } = cursor.header;
       if (firstPosition - lag > this.#end.position) return true;
       this.#hasUnsynced = true;

@@ -17,7 +17,7 @@ import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const FILE = dataFileName(1);
 const FILE_BYTES = 16 << 20;
-/** The smallest unit that a disk loses. */
+/** The smallest unit that a disk can lose. */
 const SECTOR_BYTES = 512;
 const LIMITS: StorageLimits = {
   ...TINY_LIMITS,
@@ -29,15 +29,15 @@ const LIMITS: StorageLimits = {
   checkpointEveryJournalBytes: 1 << 20,
 };
 
-/** The same with smaller files, which are quick to search. */
+/** The same limits with smaller files, which are faster to search. */
 const SHORT_LIMITS = { ...LIMITS, fileBytesMin: 256 << 10, fileBytesMax: 256 << 10 };
 
-/** Records the reads of a disk. Can make some of them fail. */
+/** Records a disk's reads, and optionally fails some of them. */
 class Reads {
   readonly all: DiskRead[] = [];
   isBad = (_read: DiskRead): boolean => false;
 
-  /** The disk, with its reads recorded, and failing where `isBad` says so. */
+  /** Wraps a disk so that its reads are recorded, and fail where `isBad` returns true. */
   readonly wrap = (disk: Disk): Disk =>
     withMethods(disk, {
       read: async (reads) => {
@@ -50,13 +50,13 @@ class Reads {
     });
 }
 
-/** A frame of the journal: its place, and the length of its body. */
+/** The location and body size of a journal frame. */
 interface Place {
   at: number;
   bodyBytes: number;
 }
 
-/** Makes a killed store with that many entries. Returns its drive and the journal's frames, in order. */
+/** Creates a killed store with the given number of entries. Returns its drive and its journal frames, in order. */
 async function storeOf(
   entries: number,
   { limits = LIMITS, lengths = () => 90 }: {
@@ -93,9 +93,9 @@ function framesOf(drive: SimDrive): Place[] {
   return frames.sort((a, b) => a.position - b.position);
 }
 
-/** With so many entries the journal is in its first extent, near to where a link may be. */
+/** With this many entries, the journal ends in its first extent, close to where a link would be. */
 const FEW = 12;
-/** With so many it has a second extent with many frames. */
+/** With this many entries, the journal has a second extent with many frames. */
 const MANY = 60;
 
 function indexOfLink(frames: readonly Place[]): number {
@@ -104,13 +104,13 @@ function indexOfLink(frames: readonly Place[]): number {
   return found;
 }
 
-/** The reads of space that was never written. */
+/** Returns the reads of never-written space. */
 function searched({ all }: Reads): DiskRead[] {
   const inFreeSpace = all.filter(({ fileOffset, length }) => fileOffset + length > 1 << 20);
   return inFreeSpace.filter(({ length }) => length !== FILE_FOOTER_BYTES);
 }
 
-Deno.test("findContinuation() reads no free space for a frame that can't be the link", async () => {
+Deno.test("findContinuation() reads no free space for a frame that cannot be the link", async () => {
   const { drive, frames } = await storeOf(FEW);
   const last = frames.at(-1)!;
   drive.flipBit(FILE, last.at + FRAME_HEADER_BYTES + last.bodyBytes - 3, 1);
@@ -120,7 +120,7 @@ Deno.test("findContinuation() reads no free space for a frame that can't be the 
   assert.equal(searched(reads).length, 0);
 });
 
-Deno.test("findContinuation() searches after a damaged header, in few reads, and logs that", async () => {
+Deno.test("findContinuation() searches after a corrupt header with few reads, and logs the search", async () => {
   const { drive, frames } = await storeOf(FEW);
   drive.flipBit(FILE, frames.at(-1)!.at + 12, 1);
   const reads = new Reads();
@@ -137,7 +137,7 @@ Deno.test("findContinuation() searches after a damaged header, in few reads, and
   assert.equal(lines.filter((line) => line.includes("free space")).length, 2, lines.join("\n"));
 });
 
-Deno.test("findContinuation() finds the journal after a corrupt link, whatever part of it is corrupt", async () => {
+Deno.test("findContinuation() finds the journal after a link with corruption in any byte", async () => {
   const { drive, frames } = await storeOf(MANY);
   const index = indexOfLink(frames);
   const [before, link] = [frames[index - 1]!, frames[index]!];
@@ -162,7 +162,7 @@ Deno.test("findContinuation() finds the journal after a corrupt link, whatever p
   }
 });
 
-Deno.test("findContinuation() skips sectors that can't be read", async () => {
+Deno.test("findContinuation() skips unreadable sectors", async () => {
   const { drive, frames } = await storeOf(FEW);
   const BAD = 10 << 20;
   const reads = new Reads();
@@ -179,7 +179,7 @@ Deno.test("findContinuation() skips sectors that can't be read", async () => {
   const logged = lines.filter((line) => line.includes(`"fileOffset":${BAD},"blocks":1`));
   assert.equal(logged.length, 1, lines.join("\n"));
 
-  // It finds a continuation next to such a sector.
+  // A continuation next to an unreadable sector is still found.
   const linked = await storeOf(MANY);
   linked.drive.flipBit(FILE, linked.frames[indexOfLink(linked.frames)]!.at + 12, 1);
   reads.isBad = ({ fileOffset, length }) =>
@@ -190,12 +190,12 @@ Deno.test("findContinuation() skips sectors that can't be read", async () => {
   );
 });
 
-/** The beginning of the sector that has this byte. */
+/** Returns the start of the sector that contains this byte. */
 function sectorOf(at: number): number {
   return at - at % SECTOR_BYTES;
 }
 
-/** Damages the drive's first file. */
+/** Corrupts the drive's first file. */
 function damaged(drive: SimDrive, damage: (bytes: Uint8Array) => void): SimDrive {
   const bytes = drive.copyFile(FILE);
   damage(bytes);
@@ -204,7 +204,7 @@ function damaged(drive: SimDrive, damage: (bytes: Uint8Array) => void): SimDrive
   return drive;
 }
 
-Deno.test("findContinuation() finds the journal after a link that became zeroes, with the end of the previous frame", async () => {
+Deno.test("findContinuation() finds the journal after the link and the end of the previous frame were zeroed", async () => {
   for (const before of [8, 16, 24, 80, SECTOR_BYTES]) {
     const { drive, frames } = await storeOf(MANY);
     const link = frames[indexOfLink(frames)]!;
@@ -218,7 +218,7 @@ Deno.test("findContinuation() finds the journal after a link that became zeroes,
 });
 
 Deno.test("findContinuation() finds the journal after any lost sector or block near the link", async () => {
-  // The first entry's length shifts all later frames, so that they begin and end anywhere in a sector.
+  // The first entry's length shifts all later frames, so that they start and end at every offset in a sector.
   for (let shift = 0; shift < SECTOR_BYTES; shift += 8) {
     const lengths = (index: number) => index === 0 ? 90 + shift : 90;
     const { drive, frames } = await storeOf(MANY, { lengths, limits: SHORT_LIMITS });
@@ -238,7 +238,7 @@ Deno.test("findContinuation() finds the journal after any lost sector or block n
   }
 });
 
-Deno.test("Recovery finds later frames after a lost sector at which a frame begins", async () => {
+Deno.test("Recovery finds later frames after a lost sector at which a frame starts", async () => {
   let tried = 0;
   for (let shift = 0; shift < SECTOR_BYTES; shift += 8) {
     const lengths = (index: number) => index === 0 ? 90 + shift : 500;

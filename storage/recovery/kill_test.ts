@@ -10,7 +10,7 @@ import {
 const LIFE_MS_MAX = 300;
 
 for (const backend of ["auto", "file"]) {
-  Deno.test(`LogStore keeps acknowledged entries when its process is killed (${backend})`, () =>
+  Deno.test(`LogStore retains acknowledged entries when its process is killed (${backend})`, () =>
     inFolder(async (directory) => {
       const ends: AcknowledgedEnds = new Map();
       const budget = { what: `killed writers (${backend})`, atLeast: 2, seconds: 3 };

@@ -13,9 +13,9 @@ import { newDrive, open, payloadsOf } from "../../tests/helpers/storage/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** Large enough for the log's own extents. */
+/** Large enough to be written to the log's extents. */
 const LARGE = 2 * TINY_LIMITS.extentWriteBytesMin;
-/** Goes to the journal. */
+/** Small enough to be written to the journal. */
 const SMALL = 20;
 
 async function fill(
@@ -27,7 +27,7 @@ async function fill(
   }
 }
 
-/** Ways to stop a store: with how many files, and what its newest records are in. */
+/** Shutdown scenarios, which vary the number of files and the location of the newest records. */
 const ENDS = {
   "closed, in several files": async (drive: SimDrive) => {
     const store = await open(drive);
@@ -53,7 +53,7 @@ const ENDS = {
   },
 };
 
-/** What can be wrong with a file at a start, though it is all right at the next. */
+/** Transient file problems that affect one start but not the next. */
 const LOSSES: Record<string, (drive: SimDrive, name: string) => void> = {
   "is missing": (drive, name) => drive.loseFile(name),
   "is empty": (drive, name) => drive.cutFile(name, 0),
@@ -77,7 +77,7 @@ function storeIdOf(drive: SimDrive): string {
   return decodeCheckpoint(drive.copyFile(name), { name, crc: crc32cByTables })!.storeId;
 }
 
-/** A file with another footer, and other content. */
+/** Returns a file with a different footer and different contents. */
 function withFooter(bytes: Uint8Array, footer: Uint8Array): Uint8Array {
   const changed = bytes.fill(7);
   changed.set(footer, changed.length - footer.length);
@@ -96,7 +96,7 @@ async function contentOf(drive: SimDrive): Promise<Map<string, Uint8Array[]>> {
 }
 
 for (const [end, run] of Object.entries(ENDS)) {
-  Deno.test(`LogStore does not open without a data file, changes nothing, and has all when it is back (${end})`, async () => {
+  Deno.test(`LogStore refuses to open without a data file, and loses nothing once it is restored (${end})`, async () => {
     const original = newDrive();
     await run(original);
     original.kill();
@@ -129,7 +129,7 @@ for (const [end, run] of Object.entries(ENDS)) {
   });
 }
 
-Deno.test("verifyStore() names a data file that is missing, and reads what the others have", async () => {
+Deno.test("verifyStore() reports a missing data file, and reads the other files", async () => {
   const drive = newDrive();
   await ENDS["closed, in several files"](drive);
   const name = drive.names().findLast((name) => dataFileNumber(name) !== null)!;
@@ -148,7 +148,7 @@ Deno.test("verifyStore() names a data file that is missing, and reads what the o
   assert.deepEqual(filesOf(drive), before);
 });
 
-Deno.test("LogStore opens if the last block of a data file is damaged", async () => {
+Deno.test("LogStore opens if the last block of a data file is corrupt", async () => {
   const drive = newDrive();
   await ENDS["closed, in several files"](drive);
   drive.kill();
@@ -164,7 +164,7 @@ Deno.test("LogStore opens if the last block of a data file is damaged", async ()
   assert.deepEqual(await contentOf(drive), before);
 });
 
-Deno.test("LogStore leaves another store's data file alone, and deletes one that was never finished", async () => {
+Deno.test("LogStore ignores another store's data file, and deletes an incomplete one", async () => {
   const drive = newDrive();
   await fill((await open(drive)).create("a"), { entries: 5, value: 1 });
   drive.kill();
@@ -181,7 +181,7 @@ Deno.test("LogStore leaves another store's data file alone, and deletes one that
   assert(!drive.names().includes(dataFileName(51)));
 });
 
-Deno.test("LogStore does not touch a data file that reappears while it runs", async () => {
+Deno.test("LogStore does not modify a data file that reappears while it runs", async () => {
   const drive = newDrive();
   const store = await open(drive);
   const log = store.create("log");

@@ -1,8 +1,8 @@
 /**
- * Finds out whether all data files are there that a store's logs are in.
+ * Checks that all data files referenced by a store's logs are present.
  *
- * ⛔ Recovery asks this before it judges where a log ends. A file whose disk isn't mounted yet reads like a write that a
- * crash cut short. If the log were cut there, everything in the file would be lost, also when the file is back.
+ * ⛔ Recovery runs this check before it determines where logs end. A file on an unmounted disk is indistinguishable from
+ * a torn write. Truncating the log there would lose the file's data permanently, even after the file is restored.
  *
  * @module
  */
@@ -16,8 +16,8 @@ import {
 } from "../layout/mod.ts";
 
 /**
- * Says what is wrong with each file that is missing, is another one, or ends before an extent in it. A file is made as a
- * whole before an extent in it is recorded, so no crash leaves it like that.
+ * Returns a description of each file that is missing, replaced, or too short for its extents. A crash cannot cause
+ * these states, because a file is fully created before any extent in it is recorded.
  */
 export function findMissing(
   files: DataFiles,
@@ -39,14 +39,14 @@ export function findMissing(
     const { name, disk, sizeBytes } = file;
     if (disk === null) missing.push(`${name} is missing`);
     else if (sizeBytes < endBytes) {
-      missing.push(`${name} is too short (${sizeBytes} bytes, at least ${endBytes} are needed)`);
-    } else if (!isOwn(file, storeId)) missing.push(`${name} ${whatElse(file, storeId)}`);
+      missing.push(`${name} is too short (${sizeBytes} bytes, expected at least ${endBytes})`);
+    } else if (!isOwn(file, storeId)) missing.push(`${name} ${describeMismatch(file, storeId)}`);
   }
   return missing;
 }
 
-/** What a file is that isn't the one with its name. */
-function whatElse({ identity }: DataFile, storeId: string): string {
+/** Describes a file whose footer does not match its name or its store. */
+function describeMismatch({ identity }: DataFile, storeId: string): string {
   if (identity === null || identity === "empty") return "is empty";
   if (identity.storeId !== storeId) return "belongs to another data directory";
   return `is a copy of ${dataFileName(identity.number)}`;

@@ -1,6 +1,6 @@
 /**
- * From the files of a directory to the state of a store (`recovery.ts`), and the check of a whole store
- * (`verify_store.ts`). Only `write_back.ts` writes. Uses `cold/`, `common/`, `layout/` and `writing/`.
+ * Rebuilds a store's state from its files (`recovery.ts`), and verifies an entire store (`verify_store.ts`).
+ * Only `write_back.ts` writes to disk. Uses `cold/`, `common/`, `layout/` and `writing/`.
  *
  * @module
  */

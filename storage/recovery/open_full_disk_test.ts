@@ -29,7 +29,7 @@ async function fullDrive({ isClean }: { isClean: boolean }): Promise<
 
 for (const isClean of [true, false]) {
   const state = isClean ? "closed" : "killed";
-  Deno.test(`openLogStore() opens a ${state} store on a full disk: reads work, appends need room`, async () => {
+  Deno.test(`openLogStore() opens a ${state} store on a full disk; reads work, and appends need space`, async () => {
     const { drive, expected } = await fullDrive({ isClean });
     const store = await open(drive);
     const log = store.get("log")!;
@@ -75,7 +75,7 @@ for (const isClean of [true, false]) {
   });
 }
 
-Deno.test("openLogStore() creates no store on a full disk, and one when there is room", async () => {
+Deno.test("openLogStore() creates no store on a full disk, and succeeds once there is space", async () => {
   const drive = newDrive();
   drive.capacityBytes = 10;
   await assert.rejects(
@@ -87,13 +87,13 @@ Deno.test("openLogStore() creates no store on a full disk, and one when there is
 });
 
 Deno.test("openLogStore() survives a full disk at any of its writes", async () => {
-  // More writes than an opening and the appends after it make.
+  // An upper bound on the writes made by opening the store and the later appends.
   const writes = 40;
   let unmet = 0;
   for (let tried = 0; tried < 3 * writes; tried++) {
     const { drive, expected } = await fullDrive({ isClean: false });
     drive.capacityBytes = Infinity;
-    // The first tries fail, including what the first append tries.
+    // The first attempts fail, including those of the first append.
     const file = [undefined, "checkpoint-a", "checkpoint-b"][tried % 3];
     const after = Math.floor(tried / 3);
     drive.fail({ op: "write", code: "NoSpace", after, times: 3, ...(file && { file }) });
@@ -111,7 +111,7 @@ Deno.test("openLogStore() survives a full disk at any of its writes", async () =
     }
     if (drive.clearFaults() > 0) unmet++;
     drive.crash("lost");
-    // Entries that were refused last may be there.
+    // The most recently rejected entries may be present.
     const found = await entriesOf(await open(drive), "log");
     assert.deepEqual(found.filter((value) => expected.includes(value)), expected, `write ${tried}`);
   }

@@ -1,17 +1,17 @@
 /**
  * Resolves overlaps between the extents of logs and of the journal.
  *
- * When a log moves on to a new extent, it cuts the previous one to its used size. The journal may use the
- * freed space for its own next extent in the same cycle. The record of the cut is then in that new extent,
- * and the link to it in the previous one. After a crash the link may be on disk, and the record not. The
- * overlap shows that the cut was made. ⛔ Without this, two owners would write to the same space.
+ * When a log allocates a new extent, it shrinks the previous one to its used size. In the same cycle, the journal may
+ * allocate its own next extent in the freed space. The record of the shrink is then in the new journal extent, and the
+ * link to that extent is in the old one. A crash may persist the link but not the record. The overlap then proves that
+ * the extent was shrunk. ⛔ Without this step, two owners would write to the same space.
  *
  * @module
  */
 
 import type { ExtentImage, LogImage } from "../layout/mod.ts";
 
-/** Cuts extents of `logs` where a journal extent begins. Removes those that begin within one: they were empty. */
+/** Shrinks log extents that overlap a journal extent. Removes those that start inside one, because they were empty. */
 export function reconcileExtents(logs: readonly LogImage[], journal: readonly ExtentImage[]): void {
   const byFile = new Map<number, ExtentImage[]>();
   for (const extent of journal) {
@@ -20,16 +20,16 @@ export function reconcileExtents(logs: readonly LogImage[], journal: readonly Ex
     else others.push(extent);
   }
   for (const log of logs) {
-    let isAnyGone = false;
+    let isAnyEmpty = false;
     for (const extent of log.extents) {
       for (const taken of byFile.get(extent.fileNumber) ?? []) {
         const isApart = taken.start >= extent.start + extent.sizeBytes ||
           extent.start >= taken.start + taken.sizeBytes;
         if (isApart) continue;
         extent.sizeBytes = Math.max(0, taken.start - extent.start);
-        isAnyGone ||= extent.sizeBytes === 0;
+        isAnyEmpty ||= extent.sizeBytes === 0;
       }
     }
-    if (isAnyGone) log.extents = log.extents.filter(({ sizeBytes }) => sizeBytes > 0);
+    if (isAnyEmpty) log.extents = log.extents.filter(({ sizeBytes }) => sizeBytes > 0);
   }
 }

@@ -20,7 +20,7 @@ function cut(log: LogImage, ...journal: ExtentImage[]): number[][] {
   return log.extents.map(({ fileNumber, start, sizeBytes }) => [fileNumber, start, sizeBytes]);
 }
 
-Deno.test("reconcileExtents() cuts the part of a log's extent that the journal has, and nothing next to it", () => {
+Deno.test("reconcileExtents() removes exactly the part of a log's extent that the journal overlaps", () => {
   const journal = extent(6, 4096, 4096);
   assert.deepEqual(cut(logOf(extent(6, 0, 8192)), journal), [[6, 0, 4096]]);
   assert.deepEqual(cut(logOf(extent(6, 0, 4096)), journal), [[6, 0, 4096]]);
@@ -29,7 +29,7 @@ Deno.test("reconcileExtents() cuts the part of a log's extent that the journal h
   assert.deepEqual(cut(logOf(extent(6, 0, 5000)), journal), [[6, 0, 4096]]);
 });
 
-Deno.test("reconcileExtents() removes an extent whose beginning the journal has", () => {
+Deno.test("reconcileExtents() removes an extent whose start the journal overlaps", () => {
   const journal = extent(6, 4096, 8192);
   const log = logOf(extent(6, 0, 4096), extent(6, 4096, 16384));
   assert.deepEqual(cut(log, journal), [[6, 0, 4096]]);

@@ -1,6 +1,6 @@
 /**
- * From a directory to a store's state: reads the newest valid checkpoint, the catalog records after it,
- * and the frames after what it knew. Writes nothing.
+ * Rebuilds a store's state. Loads the newest valid checkpoint, replays the journal, and scans each log for frames that
+ * were written after the checkpoint. Writes nothing.
  *
  * @module
  */
@@ -55,59 +55,59 @@ import { toCorruptRange } from "../writing/mod.ts";
 import { type RecoveryParts, type TailFinding, TailScan } from "./tail_scan.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
-/** What recovery works with. */
+/** Dependencies and options of recovery. */
 export interface RecoveryWorld {
   disk: Pick<ReadableDisk, "read">;
   clock: Clock;
   logger: Logger;
   crc: Crc32c;
   limits: StorageLimits;
-  /** Identifies this boot of the machine; "" if unknown. */
+  /** The host's boot id, or "" if unknown. */
   bootId: string;
-  /** For looking only. If the journal is corrupt, or files are missing, it gives what is left, not an error. */
+  /** For inspection. A corrupt journal or missing files then yield a partial result instead of an error. */
   isReadOnly?: boolean;
 }
 
-/** What recovery found. */
+/** The result of recovery. */
 export interface Recovered {
   /** The state on disk, including the journal's own log. */
   image: StoreImage;
-  /** By log id, in order: records that are durable in the journal and not in their log's extents. */
+  /** Records that are durable in the journal but not in their log's extents, by log id and in order. */
   journaled: Map<number, DataRecords[]>;
-  /** Frames that no sync is known to cover. They must be written back before anything is built on them. */
+  /** Frames that no sync is known to cover. They must be rewritten and synced before the store relies on them. */
   unsyncedFrames: UnsyncedFrameRange[];
   /**
-   * Extents that belong to no log, but stay taken until both checkpoints are of a new journal epoch: what
-   * follows the places where logs were cut, and the part of the journal that the older checkpoint needs.
+   * Extents that belong to no log but stay allocated until both checkpoints are of a new journal epoch. These are the
+   * extents after truncated tails, and the journal extents that the older checkpoint needs.
    */
   heldExtents: ExtentImage[];
-  /** With `isReadOnly`: a corrupt frame of the journal. Nothing after it is known. */
+  /** With `isReadOnly`: the corrupt journal frame at which replay stopped. */
   catalogCorruption: CorruptRange | null;
-  /** With `isReadOnly`: data files that are missing or too short, each with what is wrong. */
+  /** With `isReadOnly`: a description of each missing or truncated data file. */
   missing: string[];
   report: RecoveryReport;
 }
 
-/** Number of tails that are probed in one call to the disk. */
+/** Number of log tails that are probed per disk call. */
 const PROBES_AT_ONCE = 512;
-/** Number of tails that are scanned at the same time. */
+/** Maximum number of concurrent tail scans. */
 const SCANS_AT_ONCE = 16;
 
-/** A checkpoint and where it was read. */
+/** A decoded checkpoint and its source file. */
 export interface FoundCheckpoint {
-  /** With its cold logs, which have no extents. */
+  /** Includes the cold logs, but not their extents. */
   image: StoreImage;
   cold: FoundColdLogs;
-  /** The other checkpoint is missing or damaged. */
+  /** Whether the other checkpoint is missing or corrupt. */
   isFallback: boolean;
-  /** Names of checkpoints that are damaged, or missing although they were written. */
+  /** Names of the checkpoint files that are corrupt or unexpectedly missing. */
   damaged: string[];
-  /** The file it was read from; `null` for a new store. */
+  /** The source file, or `null` for a new store. */
   file: { name: string; bytes: Uint8Array } | null;
 }
 
 /**
- * Reads the newest checkpoint; `null` in a directory without a store.
+ * Reads the newest valid checkpoint. Returns `null` if the directory contains no store.
  *
  * @throws {ForeignDirectoryError | MissingFileError | DiskError}
  */
@@ -126,7 +126,7 @@ export async function readCheckpoint(
     } catch (error) {
       if (!isLostSector(error)) throw error;
       failure = error;
-      damaged.push(name); // the other one may do
+      damaged.push(name); // The other checkpoint may be readable.
       continue;
     }
     if (bytes === null) {
@@ -139,7 +139,7 @@ export async function readCheckpoint(
   }
   const newest = found.sort((a, b) => b.image.sequence - a.image.sequence)[0];
   if (newest !== undefined) {
-    // The two are written in turn. Only a new store has just one.
+    // The two files are written alternately. Only a new store has just one.
     if (newest.image.sequence > 1) damaged.push(...missing);
     const cold = new FoundColdLogs(disk, { crc, image: newest.image });
     if (newest.image.coldList !== undefined) await cold.addTo(newest.image.logs);
@@ -150,14 +150,14 @@ export async function readCheckpoint(
   return null;
 }
 
-/** What is wrong with a directory that has no index, though it has or had data. */
+/** The problem description for a directory that has, or had, data but contains no checkpoint. */
 export const NO_CHECKPOINT: string = `${CHECKPOINT_NAMES.join(" and ")} are missing`;
 
 async function rejectForeign(disk: ReadableDisk, damaged: readonly string[]): Promise<void> {
   if (damaged.length > 0) {
     throw new ForeignDirectoryError(
-      `The data directory's index (${CHECKPOINT_NAMES.join(" and ")}) is damaged or another ` +
-        `program's. Nothing was changed. Bring one of the two files back. If that is impossible: ${preserveDirectoryAdvice()}`,
+      `The data directory's index (${CHECKPOINT_NAMES.join(" and ")}) is corrupt or belongs to ` +
+        `another program. Nothing was changed. Restore either file. If both are lost: ${preserveDirectoryAdvice()}`,
     );
   }
   const hasData = (await disk.list()).some(({ name }) => dataFileNumber(name) !== null);
@@ -165,7 +165,7 @@ async function rejectForeign(disk: ReadableDisk, damaged: readonly string[]): Pr
 }
 
 /**
- * Recovers the store's state from a checkpoint and what was written after it.
+ * Recovers the store's state from a checkpoint and the data written after it.
  *
  * @throws {MissingFileError | CorruptJournalError | ForeignDirectoryError | DiskError}
  */
@@ -194,14 +194,14 @@ export async function recover(
   const older = takeOlderJournal(checkpoint.image);
   const key = { crc: world.crc, salt: checkpoint.image.salt };
   const recovery = new Recovery(checkpoint.image, { ...world, cold, files, key }, report);
-  // ⛔ What the older checkpoint itself lists is free by now, and may belong to others.
+  // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may have been reused.
   if (!isFallback) recovery.heldExtents.push(...older);
   if (report.clean) recovery.mustHaveFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
   const { journaled, unsyncedFrames, heldExtents, catalogCorruption, missing } = recovery;
   for (const log of image.logs) summarize(log, report);
-  // Only now: some of them have turned out to be damage, and the journal has more of others.
-  for (const torn of report.torn) world.logger.log("warn", "a torn tail was cut", { ...torn });
+  // Log torn tails last, because replay reclassifies some as corruption and extends others from the journal.
+  for (const torn of report.torn) world.logger.log("warn", "truncated a torn tail", { ...torn });
   report.durationMs = world.clock.nowMs() - startMs;
   return { image, journaled, unsyncedFrames, heldExtents, catalogCorruption, missing, report };
 }
@@ -213,7 +213,7 @@ class Recovery {
   readonly #world: RecoveryContext;
   readonly #report: RecoveryReport;
   #catalogIsTorn = false;
-  /** Nothing after this is known. Only a read-only recovery goes on then. */
+  /** The corrupt journal range at which replay stopped. Only a read-only recovery continues after it. */
   catalogCorruption: CorruptRange | null = null;
   missing: string[] = [];
   journaled = new Map<number, DataRecords[]>();
@@ -229,15 +229,15 @@ class Recovery {
   async run(): Promise<StoreImage> {
     const image = await this.#replayCatalog();
     this.mustHaveFilesOf(image.logs);
-    // A log that is still cold was synced, and has had no append since.
+    // A log that is still cold was synced and has had no appends since.
     const logs = image.logs.filter(({ cold, id }) => id !== CATALOG_LOG_ID && cold === undefined);
     await this.#scanTails(logs);
     for (const log of logs) this.#applyJournaled(log);
-    this.#judgeCertainty(logs);
+    this.#markUncertainLogs(logs);
     return image;
   }
 
-  /** @throws {MissingFileError} if a file is missing that one of these logs is in, or that must stay as it is. */
+  /** @throws {MissingFileError} if a file that contains these logs or a held extent is missing. */
   mustHaveFilesOf(logs: readonly LogImage[]): void {
     const cold = logs.some((log) => log.cold !== undefined) ? this.#world.cold.ranges() : [];
     this.missing = findMissing(this.#world.files, {
@@ -249,19 +249,19 @@ class Recovery {
     }
   }
 
-  /** Replays the journal. It must have no gaps: without each record, extents could get the wrong owner. */
+  /** Replays the journal. It must have no gaps, because a lost record could assign an extent to the wrong log. */
   async #replayCatalog(): Promise<StoreImage> {
     const { frameBytesTarget } = this.#world.limits;
     const replay = new CatalogReplay(this.#image, { joinedBytesMax: frameBytesTarget });
     const catalog = replay.get(CATALOG_LOG_ID) ?? newLogImage(CATALOG_LOG_ID, "catalog", null);
     const scan = new TailScan(catalog, this.#world);
     const finding = await scan.run((body, journalEpoch) => {
-      // Records after a gap can't be applied. The gap is reported below.
+      // Records after a gap cannot be applied. The gap is reported below.
       if (catalog.damage.length === 0) applyRecords(replay, body, journalEpoch);
     });
-    // Before anything else is said about the journal: without one of its files it looks torn, or corrupt.
+    // Check for missing files first, because they make the journal appear torn or corrupt.
     this.mustHaveFilesOf([catalog]);
-    this.#noteScanned(scan);
+    this.#recordScan(scan);
     const [damage] = catalog.damage;
     if (damage !== undefined) {
       const { first, fileOffset } = damage;
@@ -271,28 +271,28 @@ class Recovery {
       }
       this.catalogCorruption = toCorruptRange(damage);
     }
-    const applyDeferred = (log: LogImage) => understand(() => replay.applyDeferred(log));
+    const applyDeferred = (log: LogImage) => decodeOrThrow(() => replay.applyDeferred(log));
     const { deferredLogs } = replay;
-    if (deferredLogs.length > 0) await this.#world.cold.thaw(deferredLogs, applyDeferred);
+    if (deferredLogs.length > 0) await this.#world.cold.makeWarm(deferredLogs, applyDeferred);
     const image = replay.finish();
     const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
-    reconcileExtents(logs, [...catalog.extents, ...scan.cutOff]);
+    reconcileExtents(logs, [...catalog.extents, ...scan.truncatedExtents]);
     if (damage === undefined) await this.#mustEndHere(image, finding);
-    if (this.catalogCorruption === null) this.#noteTorn(catalog, finding);
+    if (this.catalogCorruption === null) this.#recordTorn(catalog, finding);
     this.#catalogIsTorn = finding.torn !== null || damage !== undefined;
     this.journaled = replay.journaled;
     return image;
   }
 
-  /** Checks that a journal with a torn end has no continuation. If the link to one is corrupt, the end looks torn. */
+  /** Verifies that a torn journal has no continuation. A corrupt link to the next extent also looks like a torn end. */
   async #mustEndHere(image: StoreImage, finding: TailFinding): Promise<void> {
-    const place = finding.torn ?? finding.lostFrom;
-    if (place === null) return;
+    const location = finding.torn ?? finding.lostFrom;
+    if (location === null) return;
     const world = { ...this.#world, coldRanges: this.#world.cold.ranges() };
     const { isContinued, position } = await findContinuation(image, world);
-    if (isContinued === "unsynced") finding.torn ??= place;
+    if (isContinued === "unsynced") finding.torn ??= location;
     if (isContinued !== "synced") return;
-    const { file, fileOffset } = place;
+    const { file, fileOffset } = location;
     if (!this.#world.isReadOnly) throw new CorruptJournalError(position, file, fileOffset);
     this.catalogCorruption = {
       firstPosition: position,
@@ -302,7 +302,7 @@ class Recovery {
     };
   }
 
-  /** Scans the logs' tails. Most end where the checkpoint says. One small read per log shows that, many in one call. */
+  /** Scans the logs' tails. Most logs end where the checkpoint says, which one small batched read per log confirms. */
   async #scanTails(logs: readonly LogImage[]): Promise<void> {
     const pending: LogImage[] = [];
     const growing = logs.filter((log) => this.#mayHaveGrown(log));
@@ -314,23 +314,23 @@ class Recovery {
         const scan = new TailScan(log, this.#world);
         const finding = await scan.run(() => {});
         const isCopy = this.#journalHasAllFrom(log.known.position, log);
-        if (!isCopy) this.#noteTorn(log, finding);
-        this.#noteScanned(scan);
+        if (!isCopy) this.#recordTorn(log, finding);
+        this.#recordScan(scan);
       }
     };
     await Promise.all(Array.from({ length: SCANS_AT_ONCE }, work));
   }
 
   /**
-   * ⛔ Only logs whose last extent is of this journal epoch can have grown. An epoch never writes to extents of
-   * earlier ones, and its checkpoint knows all valid frames in them. Any further frame was refused. If
-   * recovery accepted it, it would hide acknowledged records in the journal, which have the same positions.
+   * ⛔ Only a log whose last extent is of the current journal epoch can have grown. An epoch never writes to extents of
+   * earlier epochs, and its checkpoint covers all valid frames in them. Any later frame there belongs to a rejected
+   * append. Accepting it would shadow acknowledged records at the same positions in the journal.
    */
   #mayHaveGrown({ extents }: LogImage): boolean {
     return extents.at(-1)?.journalEpoch === this.#image.journalEpoch;
   }
 
-  /** Returns the logs that have, or may have, frames after their known end. */
+  /** Returns the logs that may have frames after their known end. */
   async #probe(logs: readonly LogImage[]): Promise<LogImage[]> {
     const reads: (DiskRead | null)[] = logs.map((log) => this.#probeOf(log));
     const wanted = reads.filter((read) => read !== null);
@@ -346,25 +346,25 @@ class Recovery {
   #probeOf(log: LogImage): DiskRead | null {
     const last = log.extents.at(-1);
     if (last === undefined || last.first.position > log.known.position) return null;
-    const place = last.usedBytes;
+    const location = last.usedBytes;
     const file = this.#world.files.get(last.fileNumber).disk;
-    const rest = last.sizeBytes - place;
+    const rest = last.sizeBytes - location;
     if (file === null || rest < FRAME_HEADER_BYTES) return null;
-    const fileOffset = last.start + place;
+    const fileOffset = last.start + location;
     const length = isSectorStart(fileOffset) ? Math.min(LOOK_AHEAD_BYTES, rest) : TERMINATOR_BYTES;
     const buffer = new Uint8Array(length);
     return { file, fileOffset, buffer, bufferOffset: 0, length, got: 0 };
   }
 
-  #noteScanned(scan: TailScan): void {
+  #recordScan(scan: TailScan): void {
     this.#report.bytesScanned += scan.bytesScanned;
     for (const range of scan.unsyncedFrames.ranges) this.unsyncedFrames.push(range);
-    for (const extent of scan.cutOff) this.heldExtents.push(extent);
+    for (const extent of scan.truncatedExtents) this.heldExtents.push(extent);
   }
 
   /**
-   * Whether the journal has all of a log's records from a position on. Then a torn frame there was only a copy, which was
-   * moving to the log's extents when the power failed.
+   * Returns whether the journal contains all of a log's records from `start` on. If so, a torn frame there was only a
+   * copy that was being moved to the log's extents at the time of the crash.
    */
   #journalHasAllFrom(start: number, { id }: LogImage): boolean {
     let end = start;
@@ -375,22 +375,22 @@ class Recovery {
     return end > start;
   }
 
-  #noteTorn(log: LogImage, finding: TailFinding): void {
+  #recordTorn(log: LogImage, finding: TailFinding): void {
     if (finding.torn === null) return;
     log.isUncertain = true;
     this.#report.torn.push({ log: log.name, position: log.known.position, ...finding.torn });
   }
 
   /**
-   * Keeps the journal's records that the log's extents don't have. If they begin after the log's end, the
-   * records in between were written to the extents and are lost. If those had been synced, this is damage.
-   * If not, neither they nor any later record was acknowledged as durable, and the log ends before them.
+   * Retains the journaled records that are not in the log's extents. If they start after the log's end, the records in
+   * the gap were written to the extents and lost. If those had been synced, the gap is corruption. Otherwise neither
+   * they nor any later records were acknowledged as durable, and the log ends before the gap.
    */
   #applyJournaled(log: LogImage): void {
     const data = this.journaled.get(log.id);
     if (data === undefined) return;
     let end = log.known.position;
-    let isDamaged = false, isCut = false;
+    let isCorrupt = false, isTruncated = false;
     const joined: DataRecords[] = [];
     for (const [index, record] of data.entries()) {
       const { position, count } = record;
@@ -398,63 +398,63 @@ class Recovery {
       if (position > end) {
         log.isUncertain = true;
         const rest = data.slice(index);
-        isCut = !rest.some(({ extentsSyncedPosition }) => extentsSyncedPosition > end);
-        if (isCut) {
-          this.#noteMissing(log);
+        isTruncated = !rest.some(({ extentsSyncedPosition }) => extentsSyncedPosition > end);
+        if (isTruncated) {
+          this.#recordMissingTail(log);
           break;
         }
-        noteLostExtentTail(log, record);
+        recordLostExtentTail(log, record);
         joined.length = 0;
-        isDamaged = true;
+        isCorrupt = true;
       }
-      // The log's extents may have the first of them.
+      // Skip any leading records that are already in the log's extents.
       if (count > 0) joined.push(record.from(end));
       end = position + count;
     }
     if (joined.length > 0) this.journaled.set(log.id, joined);
     else this.journaled.delete(log.id);
-    if (isDamaged && !isCut) this.#forgetTorn(log);
+    if (isCorrupt && !isTruncated) this.#clearTorn(log);
     for (const torn of this.#report.torn) if (torn.log === log.name) torn.position = end;
   }
 
-  /** Reports an end that is missing where zeroes look like the log's end. */
-  #noteMissing(log: LogImage): void {
+  /** Reports a torn tail for a log whose lost frames read as zeroes, so that its scan found a normal end. */
+  #recordMissingTail(log: LogImage): void {
     const last = log.extents.at(-1);
     if (last === undefined || this.#report.torn.some((torn) => torn.log === log.name)) return;
     const file = dataFileName(last.fileNumber);
     const torn = { file, fileOffset: last.start + last.usedBytes };
-    this.#noteTorn(log, { torn, lostFrom: null });
+    this.#recordTorn(log, { torn, lostFrom: null });
   }
 
-  /** A tail that was taken for torn is damaged: it is no longer reported as torn. */
-  #forgetTorn(log: LogImage): void {
+  /** Removes a log from the torn list after its tail was reclassified as corrupt. */
+  #clearTorn(log: LogImage): void {
     this.#report.torn = this.#report.torn.filter((torn) => torn.log !== log.name);
   }
 
-  /** See "Certain" in spec/DESIGN.md §6. An uncertain log stays uncertain: a restart brings nothing back. */
-  #judgeCertainty(logs: readonly LogImage[]): void {
+  /** Marks logs that may have lost acknowledged records (docs/internals/failover.md). No restart clears the flag. */
+  #markUncertainLogs(logs: readonly LogImage[]): void {
     const isAllWritten = isSameBoot(this.#image, this.#world.bootId);
     for (const log of logs) {
       const mayMiss = (log.durability ?? this.#image.durability) !== "each" && !isAllWritten;
-      // With the journal's tail, the record of any log's newest extent may be lost.
+      // A torn journal may have lost the record of any log's newest extent.
       if (mayMiss || log.damage.length > 0 || this.#catalogIsTorn) log.isUncertain = true;
     }
   }
 }
 
-/** Removes and returns all journal extents but the last one, in which replay begins. */
+/** Removes and returns all journal extents except the last, where replay starts. */
 function takeOlderJournal({ logs }: StoreImage): ExtentImage[] {
   const extents = logs.find(({ id }) => id === CATALOG_LOG_ID)?.extents ?? [];
   return extents.splice(0, extents.length - 1);
 }
 
-/** Whether the machine has not restarted since the image was written. Then unsynced writes are not lost. */
+/** Returns whether the host has not rebooted since the image was written. If so, unsynced writes are still intact. */
 function isSameBoot(image: StoreImage, bootId: string): boolean {
   return image.bootId !== "" && image.bootId === bootId;
 }
 
-/** Marks everything from the log's known end to this record as damaged. */
-function noteLostExtentTail(log: LogImage, { position, offset }: DataRecords): void {
+/** Marks the range from the log's known end to this record as corrupt. */
+function recordLostExtentTail(log: LogImage, { position, offset }: DataRecords): void {
   const last = log.extents.at(-1);
   const next = { position, offset, payload: log.known.payload };
   log.damage.push({
@@ -470,7 +470,7 @@ function noteLostExtentTail(log: LogImage, { position, offset }: DataRecords): v
 function applyRecords(replay: CatalogReplay, body: Uint8Array, journalEpoch: number): void {
   const reader = new RecordReader(body);
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
-  understand(() => {
+  decodeOrThrow(() => {
     while (reader.next()) {
       const { start, end } = reader;
       const data = readDataRecord(view, reader);
@@ -480,15 +480,15 @@ function applyRecords(replay: CatalogReplay, body: Uint8Array, journalEpoch: num
   });
 }
 
-/** Runs a part of the replay. @throws {ForeignDirectoryError} */
-function understand(replay: () => void): void {
+/** Runs a replay step, and converts decoding errors. @throws {ForeignDirectoryError} */
+function decodeOrThrow(replay: () => void): void {
   try {
     replay();
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
-    // The checksum is right, but the record makes no sense. Don't guess.
+    // The checksum is valid, but the record is malformed. Fail instead of guessing.
     throw new ForeignDirectoryError(
-      `The catalog can't be understood (${error.message}). Restore the data directory from a ` +
+      `Failed to decode the catalog (${error.message}). Restore the data directory from a ` +
         `replica or a backup.`,
       { cause: error },
     );

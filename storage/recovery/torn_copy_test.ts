@@ -9,7 +9,7 @@ import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const SMALL = 100;
 const LARGE = TINY_LIMITS.extentWriteBytesMin;
-/** Records move to their logs' extents all the time, also into space that other logs had before. */
+/** With these limits, records move to their extents constantly, including into reused space. */
 const LIMITS = {
   ...TINY_LIMITS,
   fileBytesMin: 16 * 1024,
@@ -19,7 +19,7 @@ const LIMITS = {
   checkpointEveryJournalBytes: 2048,
 };
 
-/** Appends to one new log after the other, and deletes old ones, so that space is used again. Never ends. */
+/** Endlessly appends to new logs and deletes old ones, so that space is reused. */
 async function appendForEver(store: LogStore): Promise<void> {
   for (let round = 0;; round++) {
     const name = `log ${round >> 4}`;
@@ -29,7 +29,7 @@ async function appendForEver(store: LogStore): Promise<void> {
   }
 }
 
-Deno.test("Recovery is certain of small appends, whatever a power loss left of their copies", async () => {
+Deno.test("Recovery keeps logs with small appends certain, even if a power loss tore their copies", async () => {
   let tornJournals = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const { clock, random, drive, store } = await simulatedStore(seed, { limits: LIMITS });
@@ -41,14 +41,14 @@ Deno.test("Recovery is certain of small appends, whatever a power loss left of t
     const world = { disk: drive.mount(), clock, random };
     const again = await clock.settle(openLogStore(world, { limits: LIMITS }));
     const torn = again.recovery.torn.map(({ log }) => log);
-    // Then any log may have had records at the journal's end.
+    // With a torn journal, any log may have lost records.
     if (torn.includes("catalog")) tornJournals++;
     else {
       const uncertain = again.list().filter(({ certain }) => !certain).map(({ name }) => name);
       assert.deepEqual([torn, uncertain], [[], []], `seed ${seed}`);
     }
     for (const { name, end } of ends) {
-      const log = again.get(name); // undefined: it was just being deleted
+      const log = again.get(name); // Undefined if its deletion was in progress.
       assert(
         log === undefined || log.endPosition >= end,
         `seed ${seed}: ${name} had ${end} records`,
@@ -58,7 +58,7 @@ Deno.test("Recovery is certain of small appends, whatever a power loss left of t
   assert(tornJournals < 30, `${tornJournals} of 60 journals were torn`);
 });
 
-/** A killed store. Entry n of its log `log` is full of bytes n + 1. */
+/** Creates a killed store. Entry n of its log `log` is filled with the byte n + 1. */
 async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   const drive = newDrive();
   const store = await open(drive);
@@ -70,7 +70,7 @@ async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   return drive;
 }
 
-/** Overwrites entry n, a large one, in the log's own extent, and so many bytes before it. */
+/** Overwrites the large entry n in the log's extent, and the given number of bytes before it. */
 function rot(drive: SimDrive, n: number, { before = 0, value = 0xff } = {}): void {
   for (const name of drive.names()) {
     const bytes = drive.copyFile(name);
@@ -81,9 +81,9 @@ function rot(drive: SimDrive, n: number, { before = 0, value = 0xff } = {}): voi
   }
 }
 
-Deno.test("Recovery reports that a log's end is missing if everything behind the journal's records rotted", async () => {
+Deno.test("Recovery reports a missing log end if all data after the journaled records is corrupt", async () => {
   const drive = await storeOf([2 * LARGE, SMALL, SMALL, SMALL, LARGE]);
-  // The last record is only in the log's own extent, behind copies of the small ones.
+  // The last record is only in the log's extent, after copies of the small ones.
   rot(drive, 4, { before: 4 * SMALL });
   const again = await open(drive);
   assert.equal(again.get("log")!.endPosition, 4);
@@ -91,18 +91,18 @@ Deno.test("Recovery reports that a log's end is missing if everything behind the
   assert.deepEqual(again.recovery.torn.map(({ log }) => log), ["log"]);
 });
 
-Deno.test("Recovery reports that a log's end is missing if the records before it are corrupt", async () => {
+Deno.test("Recovery reports a missing log end if the records before it are corrupt", async () => {
   const drive = await storeOf([SMALL, LARGE, LARGE]);
   for (const n of [1, 2]) rot(drive, n);
   const again = await open(drive);
   const { damage, endPosition } = again.get("log")!;
-  // The journal shows that record 1 was synced. It only shows that there was a record 2.
+  // The journal shows that record 1 was synced, but only that record 2 existed.
   const ranges = damage.map(({ firstPosition, endPosition }) => [firstPosition, endPosition]);
   assert.deepEqual([ranges, endPosition], [[[1, 2]], 2]);
   assert.deepEqual(again.recovery.torn.map(({ log, position }) => [log, position]), [["log", 2]]);
 });
 
-Deno.test("Recovery reports that a log's end is missing if it reads as zeroes", async () => {
+Deno.test("Recovery reports a missing log end if it reads as zeroes", async () => {
   const drive = await storeOf([SMALL, LARGE]);
   rot(drive, 1, { before: RECORD_HEADER_BYTES + FRAME_HEADER_BYTES, value: 0 });
   const logged: unknown[] = [];

@@ -15,10 +15,10 @@ import { newDrive, open, positionOf } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const SMALL = 40;
-/** Large enough for the log's own extents. */
+/** Large enough to be written to the log's extents. */
 const LARGE = TINY_LIMITS.extentWriteBytesMin;
 
-/** A killed store. Its log `log` has entries of these lengths, and entry n is full of bytes n + 1. */
+/** Creates a killed store whose log `log` has entries of these lengths. Entry n is filled with the byte n + 1. */
 async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   const drive = newDrive();
   const store = await open(drive);
@@ -31,7 +31,7 @@ async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   return drive;
 }
 
-/** Verifies the store. Kills the process that had it open. */
+/** Verifies the store, after killing the process that had it open. */
 async function verify(drive: SimDrive): Promise<VerifyReport> {
   drive.kill();
   const world = { disk: drive.mount(), clock: new RealClock(), crc: crc32cByTables };
@@ -61,7 +61,7 @@ function lose(drive: SimDrive, n: number): void {
   drive.putFile(name, bytes.fill(0, at, end));
 }
 
-/** The frame of entry n, a large one: `bytes[at, end)` of a file. */
+/** Locates the frame of the large entry n, as `bytes[at, end)` of a file. */
 function placeOf(
   drive: SimDrive,
   n: number,
@@ -86,12 +86,12 @@ function indexOf(bytes: Uint8Array, needle: Uint8Array, from: number): number {
   return -1;
 }
 
-Deno.test("Recovery takes a corrupt last journal frame for torn, and every log is uncertain then", async () => {
+Deno.test("Recovery treats a corrupt last journal frame as torn, and marks every log as uncertain", async () => {
   const drive = await storeOf([SMALL, SMALL, SMALL]);
   corrupt(drive, 2);
   const store = await open(drive);
   const log = store.get("log")!;
-  // It looks like a frame whose write was cut short. So no log may count as certain.
+  // It is indistinguishable from a torn write, so no log may count as certain.
   assert.equal(log.endPosition, 2);
   assert.deepEqual(store.recovery.torn.map(({ log }) => log), ["catalog"]);
   assert.deepEqual(store.list().map(({ certain }) => certain), [false, false]);
@@ -99,7 +99,7 @@ Deno.test("Recovery takes a corrupt last journal frame for torn, and every log i
   assert.equal((await open(drive)).get("log")!.certain, false, "it stays uncertain");
 });
 
-Deno.test("Recovery finds a torn journal again until a checkpoint says that its logs are uncertain", async () => {
+Deno.test("Recovery detects a torn journal again until a checkpoint marks its logs as uncertain", async () => {
   const drive = await storeOf([SMALL, SMALL, SMALL]);
   corrupt(drive, 2);
   drive.capacityBytes = drive.usedBytes;
@@ -123,7 +123,7 @@ Deno.test("Recovery finds a torn journal again until a checkpoint says that its 
   assert.deepEqual(last.list().map(({ certain }) => certain), [false, false], "still uncertain");
 });
 
-Deno.test("Recovery finds a frame after a torn place again until a checkpoint says that the log is uncertain", async () => {
+Deno.test("Recovery detects a frame after a torn write again until a checkpoint marks the log as uncertain", async () => {
   const drive = newDrive();
   const store = await open(drive);
   const log = store.create("log", { durability: "none" });
@@ -131,11 +131,11 @@ Deno.test("Recovery finds a frame after a torn place again until a checkpoint sa
   await log.sync();
   for (const n of [1, 2]) await log.append(batchOf(new Uint8Array(LARGE).fill(n + 1)));
   drive.kill();
-  // Of the unsynced frames the power loss left only the last one, in an extent that recovery cuts off.
+  // The power loss left only the last unsynced frame, in an extent that recovery truncates.
   lose(drive, 1);
   for (const end of ["kill", "crash", "close", "kill", "room"] as const) {
     const isFull = end !== "room";
-    // There is room for a new journal, and to write the newest checkpoint once more, but not for a new one.
+    // There is space for a new journal and to rewrite the newest checkpoint, but not for a new checkpoint.
     for (const [file, after] of [["checkpoint-a", 0], ["checkpoint-b", 1]] as const) {
       if (isFull) drive.fail({ op: "write", code: "NoSpace", file, after, times: 100 });
     }
@@ -153,7 +153,7 @@ Deno.test("Recovery finds a frame after a torn place again until a checkpoint sa
   assert.equal((await open(drive)).get("log")!.certain, false, "still uncertain");
 });
 
-Deno.test("Recovery refuses a corrupt journal frame if a later one shows that it was synced", async () => {
+Deno.test("Recovery fails on a corrupt journal frame if a later frame shows that it was synced", async () => {
   for (const n of [0, 1]) {
     const drive = await storeOf([SMALL, SMALL, SMALL]);
     corrupt(drive, n);
@@ -168,7 +168,7 @@ Deno.test("Recovery refuses a corrupt journal frame if a later one shows that it
   }
 });
 
-Deno.test("Recovery reports a corrupt last frame of a log as damage if the journal shows that it was synced", async () => {
+Deno.test("Recovery reports a log's bad last frame as corrupt if the journal shows that it was synced", async () => {
   const drive = await storeOf([LARGE, SMALL]);
   corrupt(drive, 0);
   const store = await open(drive);
@@ -187,11 +187,11 @@ Deno.test("Recovery reports a corrupt last frame of a log as damage if the journ
   assert.equal(store.get("other")!.certain, true);
 });
 
-Deno.test("A log reports damage in an extent even after the extent is freed", async () => {
+Deno.test("A log reports corruption in an extent even after the extent is freed", async () => {
   const drive = await storeOf([LARGE, SMALL]);
   corrupt(drive, 0);
   let store = await open(drive);
-  // The extent has nothing but the corrupt frame, so its space is reused.
+  // The extent contains only the corrupt frame, so its space is reused.
   await store.get("log")!.append(batchOf(new Uint8Array(LARGE).fill(3)));
   for (const end of ["killed", "closed"]) {
     const log = store.get("log")!;
@@ -206,7 +206,7 @@ Deno.test("A log reports damage in an extent even after the extent is freed", as
   }
 });
 
-Deno.test("A log reports no damage in trimmed records", async () => {
+Deno.test("A log reports no corruption in trimmed records", async () => {
   const count = 8;
   // Some trimmed records share an extent with records that remain.
   for (let trimmed = 1, isClosed = false; trimmed < count; trimmed++, isClosed = !isClosed) {
@@ -225,7 +225,7 @@ Deno.test("A log reports no damage in trimmed records", async () => {
   }
 });
 
-Deno.test("A log ignores damage before its start that a checkpoint lists", async () => {
+Deno.test("A log ignores a checkpoint's corrupt ranges that precede its start", async () => {
   const drive = await storeOf([LARGE, LARGE, LARGE]);
   const before = await open(drive);
   await before.get("log")!.trimHead(2);
@@ -241,7 +241,7 @@ Deno.test("A log ignores damage before its start that a checkpoint lists", async
   assert.deepEqual([store.get("log")!.damage, store.recovery.damaged], [[], []]);
 });
 
-Deno.test("Log.read() skips a corrupt frame before the wanted record", async () => {
+Deno.test("Log.read() skips a corrupt frame before the requested record", async () => {
   const limits = { ...TINY_LIMITS, indexStrideBytes: TINY_LIMITS.extentBytesMax };
   const drive = newDrive();
   const store = await open(drive, { limits });
@@ -256,7 +256,7 @@ Deno.test("Log.read() skips a corrupt frame before the wanted record", async () 
   for (const log of logs) await assert.rejects(log.read(8, { maxBytes: 1 }), CorruptionError);
 });
 
-Deno.test("Recovery cuts a corrupt last frame of a log if nothing shows that it was synced", async () => {
+Deno.test("Recovery truncates a log's corrupt last frame if nothing shows that it was synced", async () => {
   const drive = await storeOf([LARGE, LARGE]);
   corrupt(drive, 1);
   const store = await open(drive);
@@ -267,7 +267,7 @@ Deno.test("Recovery cuts a corrupt last frame of a log if nothing shows that it 
   assert.equal(store.get("other")!.certain, true, "another log's tail does not matter");
 });
 
-Deno.test("LogStore never cuts records that the checkpoint knows, even if all are corrupt", async () => {
+Deno.test("LogStore never truncates records that the checkpoint covers, even if all are corrupt", async () => {
   const drive = await storeOf([LARGE, SMALL, LARGE]);
   const closing = await open(drive);
   await closing.close();
@@ -283,11 +283,11 @@ Deno.test("LogStore never cuts records that the checkpoint knows, even if all ar
   }
 });
 
-Deno.test("Recovery does not cut a log at a lost sector where a frame begins, unless it is the last frame", async () => {
+Deno.test("Recovery does not truncate a log at a lost sector where a frame starts, except at the last frame", async () => {
   const frameBytes = 5 * SECTOR_BYTES;
   const length = frameBytes - FRAME_HEADER_BYTES - RECORD_HEADER_BYTES;
   assert(length > LARGE);
-  // By the count, checkpoints know all of the last extent, or nothing of it.
+  // Depending on the count, the checkpoints cover either all or none of the last extent.
   for (let count = 2; count < 24; count++) {
     const drive = await storeOf(Array(count).fill(length));
     const n = count - 2;

@@ -1,18 +1,17 @@
 /**
- * Which of the frames that recovery read may be in the page cache only.
+ * Tracks which of the recovered frames may exist only in the page cache.
  *
- * Each frame says how far its log was synced when it was written (frame.ts, *lag*). In the journal, all
- * frames before that point are on disk. The rest is its end, usually what the last cycle wrote. write_back.ts
- * writes it again.
+ * Each frame records its log's synced position at write time (see *lag* in frame.ts). In the journal, all frames before
+ * that position are on disk. The remainder, usually the last cycle's frames, is rewritten by write_back.ts.
  *
- * ⛔ In the extents of other logs that isn't so. Their records may have been synced in the journal only:
+ * ⛔ This does not hold for the extents of other logs, whose records may have been synced only in the journal:
  *
- * 1. A record moves from the journal to its log's extents, and the disk refuses that write. Nothing waits for it.
- * 2. The next frame of the log says that the record is synced: it is, in the journal.
- * 3. The process is killed. The next one finds the record in the page cache, and frees the old journal.
- * 4. The power fails.
+ * 1. A record moves from the journal to its log's extents. The device fails that write, and no sync reports it.
+ * 2. The log's next frame marks the record as synced, which is true only of its copy in the journal.
+ * 3. The process is killed. The next process finds the record in the page cache, and frees the old journal.
+ * 4. A power loss destroys the only copy.
  *
- * So all frames since the last checkpoint count as unsynced there.
+ * For those logs, all frames since the last checkpoint therefore count as unsynced.
  *
  * @module
  */
@@ -29,14 +28,14 @@ import {
 export interface UnsyncedFrameRange {
   readonly logId: number;
   readonly extent: ExtentImage;
-  /** The place of the first frame in the extent, and the point of the log at which it begins. */
-  readonly place: number;
+  /** Location of the first frame in the extent, and the log point at which it starts. */
+  readonly location: number;
   readonly at: LogPoint;
-  /** One past the last record. */
+  /** Exclusive end of the range. */
   endPosition: number;
 }
 
-/** Collects the frames of one log, read in order, that may not be on disk at their place. */
+/** Collects the possibly unsynced frames of one log. The tail scan adds frames in log order. */
 export class UnsyncedFrames {
   ranges: UnsyncedFrameRange[] = [];
   readonly #logId: number;
@@ -49,7 +48,7 @@ export class UnsyncedFrames {
   /** Adds the next valid frame. */
   add(
     extent: ExtentImage,
-    { place, at, header }: { place: number; at: LogPoint; header: FrameHeader },
+    { location, at, header }: { location: number; at: LogPoint; header: FrameHeader },
   ): void {
     const isJournal = this.#logId === CATALOG_LOG_ID;
     const syncedPosition = isJournal ? header.firstPosition - header.lag : -1;
@@ -67,6 +66,6 @@ export class UnsyncedFrames {
     }
     const first = { position: 0, offset: 0, payload: 0 };
     copyPoint(first, at);
-    this.ranges.push({ logId: this.#logId, extent, place, at: first, endPosition });
+    this.ranges.push({ logId: this.#logId, extent, location, at: first, endPosition });
   }
 }

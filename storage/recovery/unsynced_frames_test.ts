@@ -4,7 +4,7 @@ import { UnsyncedFrames } from "./unsynced_frames.ts";
 
 const ORIGIN = { position: 0, offset: 0, payload: 0 };
 
-/** The positions to write back after three frames of one record. Each says that all before it was synced. */
+/** Returns the positions to rewrite after three one-record frames, each with a lag of 0. */
 function unsyncedOf(logId: number): [first: number, end: number][] {
   const extent = {
     fileNumber: 1,
@@ -19,12 +19,12 @@ function unsyncedOf(logId: number): [first: number, end: number][] {
   const frames = new UnsyncedFrames(logId);
   for (let position = 0; position < 3; position++) {
     const header = { ...new FrameHeader(), logId, count: 1, lag: 0, firstPosition: position };
-    frames.add(extent, { place: position * 100, at: { ...ORIGIN, position }, header });
+    frames.add(extent, { location: position * 100, at: { ...ORIGIN, position }, header });
   }
   return frames.ranges.map(({ at, endPosition }) => [at.position, endPosition]);
 }
 
-Deno.test("UnsyncedFrames believes the journal's frames about what is synced, and no other log's", () => {
+Deno.test("UnsyncedFrames trusts the synced position only in journal frames", () => {
   assert.deepEqual(unsyncedOf(CATALOG_LOG_ID), [[2, 3]]);
   assert.deepEqual(unsyncedOf(CATALOG_LOG_ID + 1), [[0, 3]]);
 });

@@ -1,6 +1,6 @@
 /**
- * Reads a whole store and reports what is damaged. Can pass all readable entries on (`walrus dump`).
- * Changes nothing.
+ * Reads an entire store and reports corruption. Optionally passes all readable entries to a visitor (`walrus dump`).
+ * Writes nothing.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import { LogState, toCorruptRange } from "../writing/mod.ts";
 import { readCheckpoint, recover } from "./recovery.ts";
 import { SalvageReader } from "../reading/mod.ts";
 
-/** What verification needs. */
+/** Dependencies and options of {@link verifyStore}. */
 export interface VerifyWorld {
   disk: ReadableDisk;
   clock: Clock;
@@ -33,17 +33,17 @@ export interface VerifyWorld {
   limits?: Partial<StorageLimits>;
 }
 
-/** A range that can't be read. */
+/** An unreadable range of a log. */
 export interface BadFrame extends CorruptRange {
   log: string;
   /**
-   * `torn`: the end of a log as a crash leaves it. Nothing acknowledged is lost then. But if the very last
-   * frame of a log becomes corrupt, it looks the same.
+   * `torn`: an incomplete write at the end of a log, as left by a crash. No acknowledged data is lost. Corruption of a
+   * log's very last frame is indistinguishable from this.
    */
   kind: "corrupt" | "torn";
 }
 
-/** One log and its size. */
+/** The bounds and size of a verified log. */
 export interface VerifiedLog {
   name: string;
   startPosition: number;
@@ -55,15 +55,15 @@ export interface VerifiedLog {
   certain: boolean;
 }
 
-/** What verification found. */
+/** The result of {@link verifyStore}. */
 export interface VerifyReport {
-  /** The last process closed the store properly. */
+  /** Whether the previous process shut down cleanly. */
   clean: boolean;
   logs: VerifiedLog[];
   bad: BadFrame[];
-  /** Data files that are missing or too short, each with what is wrong. No node starts before they are back. */
+  /** A description of each missing or truncated data file. The node refuses to start until they are restored. */
   missing: string[];
-  /** A checkpoint, or a copy of the cold list, that is damaged or missing. Nothing is lost: the other one is enough. */
+  /** Name of a corrupt or missing checkpoint or cold list copy. No data is lost, because the other copy suffices. */
   badIndex: string | null;
   files: number;
   fileBytes: number;
@@ -71,7 +71,7 @@ export interface VerifyReport {
   durationMs: number;
 }
 
-/** A whole record that was read: an entry, or several messages. */
+/** A complete log record: a single entry or a batch of messages. */
 export type VisitedEntry = Pick<
   RecordReader,
   "bytes" | "recordStart" | "start" | "end" | "positions" | "isBatch" | "isBlank"
@@ -82,27 +82,27 @@ export interface EntryVisitor {
   /** Returns the names of the logs to read, in order. */
   choose(names: readonly string[]): readonly string[];
   /**
-   * Takes the log's record whose first message is at `offset`. Called in order. ⚠ `bytes[recordStart, end)` is valid
-   * until it returns.
+   * Receives the record whose first message is at `offset`. Called in log order. ⚠ `bytes[recordStart, end)` is valid
+   * only during the call.
    */
   take(log: string, offset: number, entry: VisitedEntry): void;
 }
 
-/** Bytes to read at a time. */
+/** Read size, in bytes. */
 const WINDOW_BYTES = 1 << 20;
 
 /**
- * Checks every frame of every log; `null` if the directory has no store.
+ * Verifies every frame of every log. Returns `null` if the directory contains no store.
  *
- * A corrupt journal is reported as damage of the log `catalog`. The other logs are then checked as far as
- * the journal is known.
+ * A corrupt journal is reported as corruption of the log `catalog`. The other logs are then verified in the state that
+ * replay reached.
  *
- * @param taker `null`: checks all logs, in any order.
+ * @param visitor If `null`, all logs are verified, in any order.
  * @throws {ForeignDirectoryError} if no checkpoint can be read.
  */
 export async function verifyStore(
   world: VerifyWorld,
-  taker: EntryVisitor | null = null,
+  visitor: EntryVisitor | null = null,
 ): Promise<VerifyReport | null> {
   const { disk, clock, crc, logger = silentLogger, bootId = "" } = world;
   const startMs = clock.nowMs();
@@ -126,17 +126,17 @@ export async function verifyStore(
       },
     );
     const key = { crc, salt: image.salt };
-    const verifier = new Verifier({ disk: reads, files, key }, taker);
+    const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];
     const { cold } = checkpoint;
-    for (const chosen of chosenOf(image.logs, taker)) {
-      // A copy, so that only one cold log has its extents in memory.
+    for (const chosen of chosenOf(image.logs, visitor)) {
+      // Load into a copy, so that only one cold log's extents are in memory at a time.
       const log = { ...chosen };
-      if (log.cold !== undefined) await cold.thaw([log]);
+      if (log.cold !== undefined) await cold.makeWarm([log]);
       logs.push(await verifier.verify(log, journaled.get(log.id) ?? []));
     }
-    const torn = report.torn.map(({ position, ...place }): BadFrame => (
-      { ...place, firstPosition: position, endPosition: position, kind: "torn" }
+    const torn = report.torn.map(({ position, ...location }): BadFrame => (
+      { ...location, firstPosition: position, endPosition: position, kind: "torn" }
     ));
     const journal: BadFrame[] = catalogCorruption === null
       ? []
@@ -161,28 +161,28 @@ export async function verifyStore(
   }
 }
 
-function chosenOf(logs: readonly LogImage[], taker: EntryVisitor | null): LogImage[] {
+function chosenOf(logs: readonly LogImage[], visitor: EntryVisitor | null): LogImage[] {
   const users = logs.filter(({ id }) => id !== CATALOG_LOG_ID);
-  if (taker === null) return users;
+  if (visitor === null) return users;
   const byName = new Map(users.map((log) => [log.name, log]));
-  return taker.choose([...byName.keys()]).map((name) => byName.get(name)!);
+  return visitor.choose([...byName.keys()]).map((name) => byName.get(name)!);
 }
 
 class Verifier {
   readonly bad: BadFrame[] = [];
   bytesRead = 0;
   readonly #source: FrameSource & { files: DataFiles };
-  readonly #taker: EntryVisitor | null;
+  readonly #visitor: EntryVisitor | null;
 
-  constructor(source: FrameSource & { files: DataFiles }, taker: EntryVisitor | null) {
+  constructor(source: FrameSource & { files: DataFiles }, visitor: EntryVisitor | null) {
     this.#source = source;
-    this.#taker = taker;
+    this.#visitor = visitor;
   }
 
   async verify(image: LogImage, journaled: readonly DataRecords[]): Promise<VerifiedLog> {
     const log = new LogState(image, { files: this.#source.files, durability: "each" });
     let frames = journaled.length;
-    // The journal's frames were checked when it was replayed.
+    // Journal frames were already validated during replay.
     for (const record of journaled) {
       const { bytes, count, entryCount } = record;
       this.bytesRead += bytes.length;
@@ -190,7 +190,7 @@ class Verifier {
       log.endOffset += entryCount;
       log.endPayload += payloadBytesOf(record)!;
     }
-    // Damage in an extent that no longer exists, because nothing else was left in it.
+    // Report corrupt ranges whose extent was freed because it contained nothing else.
     const gone = log.damaged.filter(({ first }) => log.extentAt(first.position) < 0);
     for (const damage of gone) {
       this.bad.push({ log: log.name, ...toCorruptRange(damage), kind: "corrupt" });
@@ -200,7 +200,7 @@ class Verifier {
     }
     const at = { ...log.extentsWritten };
     for (const { bytes, count, entryCount } of journaled) {
-      this.#handOut(log, { at, bytes, endPosition: log.endPosition });
+      this.#visitRecords(log, { at, bytes, endPosition: log.endPosition });
       at.position += count;
       at.offset += entryCount;
     }
@@ -225,24 +225,28 @@ class Verifier {
       logId: log.id,
       reach,
       at: extent.first,
-      place: 0,
+      location: 0,
       endLocation: extent.usedBytes,
       windowBytes: WINDOW_BYTES,
     });
     let frames = 0;
     while (cursor.at.position < reach.position) {
-      const verdict = cursor.tryJudge() ?? await cursor.judge();
+      const verdict = cursor.tryValidate() ?? await cursor.validate();
       if (verdict === "frame" && cursor.isBodyComplete()) {
         frames++;
         this.bytesRead += cursor.header.bodyBytes;
-        this.#handOut(log, { at: cursor.at, bytes: cursor.body(), endPosition: reach.position });
+        this.#visitRecords(log, {
+          at: cursor.at,
+          bytes: cursor.body(),
+          endPosition: reach.position,
+        });
         cursor.advance();
         continue;
       }
       const firstPosition = cursor.at.position;
-      const fileOffset = extent.start + cursor.place;
+      const fileOffset = extent.start + cursor.location;
       const { position: endPosition } = await cursor.skipCorruptRange();
-      if (endPosition <= log.start.position) continue; // trimmed
+      if (endPosition <= log.start.position) continue; // The range was trimmed.
       const file = extent.file.name;
       const range = { firstPosition, endPosition, file, fileOffset };
       this.bad.push({ log: log.name, ...range, kind: "corrupt" });
@@ -250,17 +254,17 @@ class Verifier {
     return frames;
   }
 
-  /** Passes on the entries among the records, except trimmed and cut ones. */
-  #handOut(
+  /** Passes records to the visitor, except control records and those that were trimmed or truncated. */
+  #visitRecords(
     log: LogState,
     { at, bytes, endPosition }: { at: Readonly<LogPoint>; bytes: Uint8Array; endPosition: number },
   ): void {
-    if (this.#taker === null) return;
+    if (this.#visitor === null) return;
     const reader = new RecordReader(bytes);
     let { position, offset } = at;
     while (position < endPosition && reader.next()) {
       const isWanted = !reader.isControl && position >= log.start.position;
-      if (isWanted) this.#taker.take(log.name, offset, reader);
+      if (isWanted) this.#visitor.take(log.name, offset, reader);
       position += reader.positions;
       offset += reader.offsets;
     }

@@ -1,17 +1,17 @@
 /**
- * After an unclean stop, writes the frames that no sync is known to cover once more, byte for byte, and syncs.
+ * After an unclean shutdown, rewrites and syncs the frames that no sync is known to cover.
  *
- * ⛔ A sync alone is not enough. After a failed sync the kernel marks the pages as clean:
+ * ⛔ A sync alone is not enough, because the kernel marks pages as clean after a failed sync:
  *
  * 1. The next process reads frames from the page cache that are not on disk.
- * 2. Its sync has nothing to do, and succeeds.
- * 3. A power loss takes what the process acknowledged (spec/DECISIONS.md).
+ * 2. Its sync finds no dirty pages, and succeeds.
+ * 3. A power loss destroys data that the process has acknowledged (docs/internals/crash-recovery.md).
  *
- * Writing makes the pages dirty again.
+ * Rewriting the same bytes makes the pages dirty again.
  *
- * The frames are read and checked again before they are written, which shows if the kernel has dropped a page
- * meanwhile. A crash leaves each sector with its old or its new bytes. The crash of the process that wrote the
- * frames first could have left the same.
+ * Frames are read and validated again before the rewrite, which detects pages that the kernel has evicted since the
+ * scan. A crash during the rewrite leaves each sector with either its old or its new contents. The original crash could
+ * have produced the same state.
  *
  * @module
  */
@@ -26,24 +26,24 @@ import {
 } from "../layout/mod.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
-/** Bytes to read first of each range, and at most at a time. A larger frame is read whole. */
+/** Initial and maximum read size per range, in bytes. A larger frame is still loaded in one read. */
 const WINDOW_BYTES_MIN = 1 << 14;
 const WINDOW_BYTES_MAX = 1 << 20;
-/** Bytes and writes that go to the disk in one call. */
+/** Maximum number of bytes and of writes per disk call. */
 const COMMIT_BYTES = 1 << 20;
 const COMMIT_WRITES = 256;
-/** Logs that are read at the same time. The page cache has none of them. */
+/** Number of logs that are read concurrently. Their data is not in the page cache. */
 const READ_AT_ONCE = 32;
 
-/** What it works with. */
+/** Dependencies of {@link writeBack}. */
 interface WriteBackWorld extends FrameSource {
   disk: Disk;
   files: DataFiles;
 }
 
 /**
- * Writes the frames of `ranges` back and syncs their files. Returns the number of bytes written. `null` if the
- * frames are gone: the page cache dropped what was not on disk, and the store must be recovered again.
+ * Rewrites the frames in `ranges`, syncs their files, and returns the number of bytes written. Returns `null` if frames
+ * have disappeared because the kernel evicted unsynced pages. Recovery must then restart.
  *
  * @throws {DiskError}
  */
@@ -52,8 +52,8 @@ export async function writeBack(
   world: WriteBackWorld,
 ): Promise<number | null> {
   const back = new WriteBack(world);
-  // ⛔ Those of one log one after the other. If the page cache drops a frame that was just read, the range before it ends in
-  // zeroes, and would write them over the frame. In their order, the frame itself is read after that, and is missing.
+  // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end in zeroes, and
+  // writes them over that frame. In log order, the frame's own read follows and detects the loss.
   const left = Map.groupBy(ranges, ({ logId }) => logId).values();
   const addSome = async () => {
     for (const ofLog of left) {
@@ -73,36 +73,36 @@ class WriteBack {
   #writes: DiskWrite[] = [];
   readonly #files = new Set<DiskFile>();
   #pendingBytes = 0;
-  /** The disk takes one commit at a time. */
+  /** Serializes commits, because the disk accepts only one at a time. */
   #committed: Promise<void> = Promise.resolve();
 
   constructor(world: WriteBackWorld) {
     this.#world = world;
   }
 
-  /** False if the bytes have changed since recovery read them. */
+  /** Queues a range for rewriting. Returns false if its bytes have changed since the recovery scan. */
   async add(range: UnsyncedFrameRange): Promise<boolean> {
     const cursor = cursorOver(range.extent, this.#world, {
       ...range,
       windowBytes: WINDOW_BYTES_MIN,
     });
-    let from = cursor.place;
+    let from = cursor.location;
     while (cursor.at.position < range.endPosition) {
-      let verdict = cursor.tryJudge();
+      let verdict = cursor.tryValidate();
       if (verdict === null) {
         await this.#take(cursor, from);
-        from = cursor.place;
-        verdict = await cursor.judge();
+        from = cursor.location;
+        verdict = await cursor.validate();
         cursor.growWindow(WINDOW_BYTES_MAX);
       }
       if (verdict !== "frame") return false;
       cursor.advance();
     }
     await this.#take(cursor, from);
-    // Also write the zeroes that mark the log's end. With older bytes there, recovery would see a torn tail.
-    if (await cursor.judge() !== "empty") return true;
-    const end = Math.min(cursor.place + TERMINATOR_BYTES, cursor.endLocation);
-    await this.#takeBytes(cursor, { from: cursor.place, to: end });
+    // Also rewrite the zeroes that mark the log's end. Stale bytes there would look like a torn tail.
+    if (await cursor.validate() !== "empty") return true;
+    const end = Math.min(cursor.location + TERMINATOR_BYTES, cursor.endLocation);
+    await this.#takeBytes(cursor, { from: cursor.location, to: end });
     return true;
   }
 
@@ -119,7 +119,7 @@ class WriteBack {
   }
 
   async #take(cursor: ExtentCursor, from: number): Promise<void> {
-    await this.#takeBytes(cursor, { from, to: cursor.place });
+    await this.#takeBytes(cursor, { from, to: cursor.location });
   }
 
   async #takeBytes(

@@ -27,7 +27,7 @@ import {
 } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** Opens the store in a new process on the same machine. Kills the process that had it open. */
+/** Opens the store in a new process on the same host, after killing the process that had it open. */
 const open = (drive: SimDrive, options: TestStoreOptions = {}) =>
   openStore(drive, { ...options, bootId: "this one" });
 
@@ -46,7 +46,7 @@ const entriesOf = async (store: LogStore, name: string) =>
 
 const entry = (value: number, length = 40) => batchOf(new Uint8Array(length).fill(value));
 
-Deno.test("openLogStore() takes from a failed sync only what is on disk, and makes it durable", async () => {
+Deno.test("openLogStore() recovers only on-disk data after a failed sync, and makes it durable", async () => {
   let survivors = 0;
   for (let seed = 0; seed < 60; seed++) {
     const drive = newDrive({ seed });
@@ -56,7 +56,7 @@ Deno.test("openLogStore() takes from a failed sync only what is on disk, and mak
     drive.fail({ op: "sync", code: "Io" });
     await assert.rejects(log.append(entry(2)), StoreFailedError);
 
-    // On the same machine, the cache has the second entry, which may not be on disk, and calls it clean.
+    // On the same host, the second entry is in a clean cached page, but may not be on disk.
     const second = await open(drive);
     const there = await entriesOf(second, "log");
     assert(there.join() === "1" || there.join() === "1,2", there.join());
@@ -73,7 +73,7 @@ Deno.test("openLogStore() takes from a failed sync only what is on disk, and mak
   assert(survivors > 0 && survivors < 60, `${survivors} of 60`);
 });
 
-Deno.test("openLogStore() writes back only what no sync is known to cover", async () => {
+Deno.test("openLogStore() rewrites only frames that no sync is known to cover", async () => {
   const drive = newDrive({ seed: 1 });
   const first = await open(drive);
   const log = first.create("log");
@@ -86,7 +86,7 @@ Deno.test("openLogStore() writes back only what no sync is known to cover", asyn
   assert.equal(
     (await open(drive)).recovery.bytesWrittenBack,
     0,
-    "nothing to write back after a clean stop",
+    "nothing is rewritten after a clean shutdown",
   );
 
   const loose = newDrive({ seed: 2 });
@@ -103,7 +103,7 @@ Deno.test("openLogStore() writes back only what no sync is known to cover", asyn
   );
 });
 
-Deno.test("openLogStore() writes back in several commits, byte for byte", async () => {
+Deno.test("openLogStore() rewrites identical bytes, in several commits", async () => {
   const drive = newDrive({ seed: 3 });
   const how = { durability: "none", limits: DEFAULT_LIMITS } as const;
   const store = await open(drive, how);
@@ -131,7 +131,7 @@ Deno.test("openLogStore() writes back in several commits, byte for byte", async 
   });
   assert(commits > 2, `${commits} commits`);
   assert(bytes >= count * lengthBytes, `${bytes} bytes`);
-  // The difference is the first block of the new journal: zeroes over zeroes.
+  // The difference is the new journal's first block, where zeroes overwrite zeroes.
   const { bytesWrittenBack } = opened.recovery;
   assert(
     [0, DIRECT_BLOCK_BYTES].includes(bytes - bytesWrittenBack),
@@ -140,7 +140,7 @@ Deno.test("openLogStore() writes back in several commits, byte for byte", async 
   assert.equal((await entriesOf(opened, "log")).length, count);
 });
 
-Deno.test("openLogStore() recovers again when the page cache drops what is not on disk", async () => {
+Deno.test("openLogStore() restarts recovery when the page cache evicts unsynced data", async () => {
   let changed = 0;
   for (let seed = 0; seed < 60; seed++) {
     const drive = newDrive({ seed });
@@ -163,8 +163,8 @@ Deno.test("openLogStore() recovers again when the page cache drops what is not o
 });
 
 /**
- * A disk whose page cache drops each page that is read after the reload. Of reads at the same time, those that begin further
- * behind come first. What they have read isn't on the disk: the others find zeroes there.
+ * A disk whose page cache evicts each page that is read after the reload. Concurrent reads run in descending offset
+ * order. The evicted data is not on disk, so the later reads return zeroes there.
  */
 function forgetful(disk: Disk): Disk {
   let waiting: { read: DiskRead; done: () => void }[] | null = null;
@@ -200,7 +200,7 @@ function forgetful(disk: Disk): Disk {
   });
 }
 
-Deno.test("openLogStore() writes no log's end over frames that it has just read", async () => {
+Deno.test("openLogStore() writes no end marker over frames that it has just read", async () => {
   for (let seed = 0; seed < 6; seed++) {
     const drive = newDrive({ seed });
     const log = (await open(drive, { durability: "none" })).create("log");
@@ -213,7 +213,7 @@ Deno.test("openLogStore() writes no log's end over frames that it has just read"
   }
 });
 
-Deno.test("openLogStore() gives up on a disk that reads differently each time", async () => {
+Deno.test("openLogStore() fails on a disk that returns different data for each read", async () => {
   const drive = newDrive({ seed: 4 });
   const store = await open(drive);
   await store.create("log").append(entry(1));
@@ -225,7 +225,7 @@ Deno.test("openLogStore() gives up on a disk that reads differently each time", 
         await disk.read(list);
         const [{ buffer, length }] = list as [DiskRead];
         const isFooter = decodeFileFooter(buffer) !== null;
-        // Every second read of a frame gives other bytes.
+        // Every second read of a frame returns different bytes.
         if (length > 16 && !isFooter && ++reads % 2 === 0) buffer.fill(7);
       },
     });
@@ -233,7 +233,7 @@ Deno.test("openLogStore() gives up on a disk that reads differently each time", 
   assert.deepEqual(await entriesOf(await open(drive), "log"), [1]);
 });
 
-Deno.test("openLogStore() fails when the sync after writing back fails, and can be tried again", async () => {
+Deno.test("openLogStore() fails if the sync after the rewrite fails, and can be retried", async () => {
   const drive = newDrive({ seed: 5 });
   const first = await open(drive);
   const log = first.create("log");

@@ -11,7 +11,7 @@ import {
 
 const entry = (text: string) => batchOf(new TextEncoder().encode(text));
 
-/** Notes what it is told, and where the log ends then. */
+/** Records each outcome, and the log's end position at that time. */
 function waiterFor(log: Log, name: string, told: string[]): AppendWaiter {
   return {
     resolve: (position) => told.push(`${name} is at ${position}`),
@@ -19,7 +19,7 @@ function waiterFor(log: Log, name: string, told: string[]): AppendWaiter {
   };
 }
 
-Deno.test("Log.appendFor() tells the waiters in the order of the appends, and they may append again", async () => {
+Deno.test("Log.appendFor() notifies waiters in append order, and they may append again", async () => {
   const { clock, store } = await simulatedStore();
   const [one, two] = [store.create("one"), store.create("two")];
   const told: string[] = [];
@@ -39,7 +39,7 @@ Deno.test("Log.appendFor() tells the waiters in the order of the appends, and th
   assert.deepEqual(await clock.settle(textsOf(two)), ["b", "d"]);
 });
 
-Deno.test("Log.appendFor() tells the other waiters if one of them throws, and continues", async () => {
+Deno.test("Log.appendFor() notifies the other waiters if one of them throws, and continues", async () => {
   const { clock, store } = await simulatedStore();
   const log = store.create("log");
   const told: string[] = [];
@@ -63,7 +63,7 @@ Deno.test("Log.appendFor() tells the other waiters if one of them throws, and co
   assert.deepEqual([told, bugs], [["b is at 1"], ["a bug"]]);
 });
 
-Deno.test("Log.appendFor() refuses appends when the log has taken them back, also those of the next cycle", async () => {
+Deno.test("Log.appendFor() rejects appends after the rollback, including those of the next cycle", async () => {
   const { clock, drive, store } = await simulatedStore();
   const log = store.create("log");
   await clock.settle(log.append(entry("kept")));
@@ -79,7 +79,7 @@ Deno.test("Log.appendFor() refuses appends when the log has taken them back, als
   assert.deepEqual(told, [`a: ${refused}`, `b: ${refused}`]);
 });
 
-Deno.test("Log.appendFor() tells a waiter only once if the store fails, and then the write, too", async () => {
+Deno.test("Log.appendFor() notifies a waiter only once if both the store and the write fail", async () => {
   const lost = Promise.withResolvers<DiskError>();
   const writing = Promise.withResolvers<void>();
   const written = Promise.withResolvers<void>();
@@ -103,7 +103,7 @@ Deno.test("Log.appendFor() tells a waiter only once if the store fails, and then
   await writing.promise;
   lost.resolve(new DiskError("write", "NotFound", "", "the directory is gone"));
   await store.failed;
-  written.reject(new DiskError("write", "NoSpace", "", "no room"));
+  written.reject(new DiskError("write", "NoSpace", "", "no space"));
   await store.close();
   assert.deepEqual(told, [`a: ${StoreFailedError.name}, the end is 1`]);
 });

@@ -5,7 +5,7 @@ import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/sto
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const KIB = 1024;
-/** As in a store by default, but all sizes are smaller. */
+/** The default limits, scaled down. */
 const LIMITS = {
   ...TINY_LIMITS,
   fileBytesMin: 256 * KIB,
@@ -23,7 +23,7 @@ const LIMITS = {
   zeroAheadBytes: 16 * KIB,
 };
 
-/** Appends small records, one after the other. Returns the length of each commit. */
+/** Appends small records sequentially. Returns the size of each commit. */
 async function appendSlowly(records: number): Promise<number[]> {
   const commits: number[] = [];
   const wrap = (disk: Disk) =>
@@ -50,12 +50,12 @@ async function appendSlowly(records: number): Promise<number[]> {
 
 Deno.test("LogStore writes only new records in the commits of a busy log", async () => {
   const commits = await appendSlowly(6000);
-  // A new store has no old space for its journal yet, and writes zeroes ahead.
+  // A new store has no previously written space for its journal, so it zero-fills ahead.
   const late = commits.slice(commits.length / 2);
   assert.deepEqual(late.filter((bytes) => bytes > 2 * DIRECT_BLOCK_BYTES), []);
 });
 
-Deno.test("LogStore does not try in each cycle to move a busy log on a full disk", async () => {
+Deno.test("LogStore does not retry moving a busy log in every cycle on a full disk", async () => {
   const drive = newDrive();
   let opened = 0;
   const wrap = (disk: Disk) =>
@@ -65,7 +65,7 @@ Deno.test("LogStore does not try in each cycle to move a busy log on a full disk
   const log = store.create("busy");
   await log.append(batchOf(new Uint8Array(200)));
   drive.capacityBytes = drive.usedBytes;
-  // They take the space that the busy log would need.
+  // These use the space that the busy log would need.
   for (const other of others) await other.append(batchOf(new Uint8Array(16 * KIB))).catch(() => {});
   opened = 0;
   for (let index = 0; index < 30; index++) await log.append(batchOf(new Uint8Array(200)));

@@ -1,5 +1,5 @@
 /**
- * Journal epochs and checkpoints: they make a directory recoverable from two small files and the journal.
+ * Manages journal epochs and checkpoints, which make a store recoverable from two small files and the journal.
  *
  * @module
  */
@@ -24,46 +24,46 @@ import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** A store with fewer files (of the smallest size) does not create files ahead: it may never need them. */
+/** Minimum store size, in minimum-size files, for creating files in advance. A smaller store may never need them. */
 const GROW_AHEAD_FILES_MIN = 4;
-/** Time until the next try if that fails, milliseconds. On a full disk, small logs go on in the gaps, and each commit would try. */
+/** Backoff after a failure to create a file in advance, in milliseconds. On a full disk, every commit would retry. */
 const GROW_AHEAD_RETRY_MS = 1000;
 
-/** Each cycle moves so many times what it adds to the journal: of busy logs, and while a checkpoint waits for older records. */
+/** Bytes moved to extents per new journal byte: for busy logs, and for old records that delay a checkpoint. */
 const MOVED_PER_NEW_BYTE = { busy: 1.5, old: 4 } as const;
 
-/** Checkpoints may be about this part of all written bytes. */
+/** Target ratio of journal bytes to checkpoint bytes. It bounds the write overhead of checkpoints. */
 const JOURNAL_BYTES_PER_CHECKPOINT_BYTE = 64;
 
-/** After so many extents a new journal epoch begins, which counts from 1 again: generations have 32 bits. */
+/** Number of extents after which a new journal epoch starts and resets the 32-bit generation counter to 1. */
 const GENERATIONS_PER_EPOCH = 2 ** 31;
 
-/** What a {@link CheckpointManager} works with. */
+/** Dependencies and recovered state of a {@link CheckpointManager}. */
 export interface CheckpointManagerOptions {
   journal: Journal;
   layout: CycleLayout;
   checkpointWriter: CheckpointWriter;
   reserve: Reserve;
-  /** The checkpoint that the store was recovered from; `null` once it is durable. */
+  /** The checkpoint that recovery used. Set to `null` once it is known to be durable. */
   checkpoint: { name: string; bytes: Uint8Array } | null;
-  /** Extents that stay taken until a new journal epoch has begun. */
+  /** Extents that stay allocated until a new journal epoch has started. */
   heldExtents: readonly ExtentImage[];
-  /** The store's image without the journal's log. Its logs are those at the mark. */
+  /** Returns the store's image without the journal's log. The logs are described as of the checkpoint mark. */
   describe(): Omit<
     CheckpointContent,
     "journalEpoch" | "nextGeneration" | "isClean"
   >;
 }
 
-/** A checkpoint that has begun: replay will begin at this point of the journal. */
-interface BegunCheckpoint {
+/** A checkpoint in progress, and the journal state from which it will be replayed. */
+interface ActiveCheckpoint {
   journal: LogImage;
   tail: Extent | null;
   isWriting: boolean;
   start: ReplayStart;
 }
 
-/** Where a checkpoint's replay begins: so many bytes into an extent of the journal. */
+/** The location at which a checkpoint's replay starts: a journal extent and a byte offset in it. */
 interface ReplayStart {
   /** See {@link CheckpointManager.serial}. */
   readonly serial: number;
@@ -73,47 +73,46 @@ interface ReplayStart {
 
 const NO_REPLAY_START: ReplayStart = { serial: 0, extent: null, bytes: 0 };
 
-/** Writes checkpoints when they are due, and begins journal epochs. */
+/** Schedules checkpoints, starts journal epochs and frees released space. The group commit calls it after a cycle. */
 export class CheckpointManager {
   readonly #store: StoreParts;
   readonly #options: CheckpointManagerOptions;
-  /** The journal's last extent when the newest checkpoint was taken. Only the older one needs earlier extents. */
+  /** The journal's last extent at the newest checkpoint. Only the older checkpoint needs the extents before it. */
   #checkpointTail: Extent | null = null;
   /**
-   * Journal extents of earlier epochs, and extents that recovery cut off. Freed when both checkpoints are
-   * of this epoch.
+   * Journal extents of earlier epochs, and extents that recovery truncated. They are freed once both checkpoints are of
+   * the current epoch.
    *
-   * ⛔ Frames after a torn place may be the only sign of it. The next start must find them, until a
-   * checkpoint says that their log is uncertain. And if the newer checkpoint becomes corrupt, the next
-   * start needs the journal from the older one on.
+   * ⛔ Frames after a torn write may be the only evidence of it, so they must survive until a checkpoint marks their log
+   * as uncertain. Also, if the newer checkpoint becomes corrupt, recovery needs the journal since the older one.
    */
   readonly #heldExtents: Extent[] = [];
-  #begun: BegunCheckpoint | null = null;
-  /** These two are from when the last checkpoint began, the second also from when one was left out. */
+  #active: ActiveCheckpoint | null = null;
+  /** The commit counters at the start of the last checkpoint. `#journalBytes` is also updated when one is skipped. */
   #frameBytes = 0;
   #journalBytes = 0;
-  /** Old records move without a checkpoint: see {@link #noteLate}. */
-  #isLate = false;
-  /** Journal bytes before the last cycle. */
+  /** Whether old records are being moved for a skipped checkpoint. See {@link #checkOverdue}. */
+  #isOverdue = false;
+  /** The journal byte counter before the last cycle. */
   #seenJournalBytes = 0;
   #background: Promise<void> = Promise.resolve();
   #writing: Promise<void> = Promise.resolve();
-  /** The earliest time at which a file is created ahead. Infinite while that is under way. */
+  /** Earliest time to create a file in advance. `Infinity` while a creation is in progress. */
   #growAheadAtMs = -Infinity;
-  /** False on a full disk, until the next checkpoint begins. Otherwise each cycle would try it in vain. */
+  /** Whether busy logs are moved. False on a full disk until the next checkpoint starts, to avoid futile attempts. */
   #isMovingBusy = true;
   #isFullLogged = false;
-  /** Of the two checkpoints on disk. */
+  /** Replay start locations of the two checkpoints on disk. */
   #newerStart = NO_REPLAY_START;
   #olderStart = NO_REPLAY_START;
   /** See {@link writeNow}. */
   #isRequested = false;
   #writeFailure: unknown = null;
-  /** Empty data files that could not be deleted. */
+  /** Empty data files whose deletion failed. */
   readonly #unremoved: DataFile[] = [];
-  /** The number of checkpoints and journal epochs that this process has begun. */
+  /** Number of checkpoints and journal epochs that this process has started. */
   serial = 0;
-  /** The commit cycle that it serves. Set by the store. */
+  /** The store's group commit. Set by the store after construction. */
   commit!: GroupCommit;
 
   constructor(store: StoreParts, options: CheckpointManagerOptions) {
@@ -127,25 +126,25 @@ export class CheckpointManager {
     }
   }
 
-  /** The {@link serial} with which the older checkpoint on disk began. No recovery reads the journal before it. */
+  /** The {@link serial} of the older checkpoint on disk. Recovery never reads the journal before that checkpoint. */
   get olderSerial(): number {
     return this.#olderStart.serial;
   }
 
-  /** The first bytes of a journal extent, which ⛔ not even the older checkpoint needs. Earlier extents are free. */
-  get passedJournal(): { extent: Extent; bytes: number } | null {
+  /** The prefix of a journal extent that ⛔ neither checkpoint needs. Earlier journal extents are already free. */
+  get obsoleteJournal(): { extent: Extent; bytes: number } | null {
     const { extent, bytes } = this.#olderStart;
     const isKept = extent !== null && this.#options.journal.log.extents.includes(extent);
     return isKept ? { extent, bytes } : null;
   }
 
-  /** Writes a checkpoint that begins after this call, also if none is due. @throws {DiskFullError | DiskError} */
+  /** Forces a checkpoint that starts after this call. @throws {DiskFullError | DiskError} */
   async writeNow(): Promise<void> {
     const { serial } = this;
     this.#isRequested = true;
     this.#writeFailure = null;
     try {
-      while (this.#newerStart.serial <= serial && (this.#isRequested || this.#begun !== null)) {
+      while (this.#newerStart.serial <= serial && (this.#isRequested || this.#active !== null)) {
         await this.commit.runBetweenCycles(() => {});
         await this.commit.inFlightDone();
         await this.#writing;
@@ -155,18 +154,18 @@ export class CheckpointManager {
     }
     if (this.#newerStart.serial > serial) return;
     throw this.#writeFailure ??
-      new DiskFullError("There is no room on disk for a checkpoint. Make room first.");
+      new DiskFullError("Failed to write a checkpoint: the disk is full. Free disk space.");
   }
 
   /**
-   * Runs after each cycle: frees space, and takes a checkpoint if one is due.
+   * Runs after each cycle. Frees released space, and advances a checkpoint if one is due:
    *
-   * 1. The checkpoint begins: replay will start at the journal's present end.
-   * 2. Beside each of the next cycles, some of the records before that move to their logs' extents.
-   * 3. All files are synced, and then the checkpoint is written. Cycles go on meanwhile.
+   * 1. The checkpoint starts. Its replay will start at the journal's current end.
+   * 2. During each following cycle, some of the earlier journaled records move to their logs' extents.
+   * 3. All files are synced, and then the checkpoint is written. Cycles continue concurrently.
    */
   afterCycle(cycle: Cycle): void {
-    if (cycle.releases.length > 0) this.giveBack(cycle);
+    if (cycle.releases.length > 0) this.freeReleased(cycle);
     this.#maybeGrowAhead();
     const { reserve } = this.#options;
     reserve.setJournaledBytes(this.commit.journaled.bytes);
@@ -174,22 +173,22 @@ export class CheckpointManager {
     const newBytes = this.commit.journalBytes - this.#seenJournalBytes;
     this.#seenJournalBytes += newBytes;
     if (this.commit.wasOutOfSpace) this.#isMovingBusy = false;
-    if (this.#begun === null && this.#isDue()) {
-      // ⛔ Replay would add these extents a second time. Busy logs wait, so that the checkpoint begins after the next cycle.
+    if (this.#active === null && this.#isDue()) {
+      // ⛔ Replay would add these extents twice. Skip moving busy logs, so the checkpoint starts after the next cycle.
       if (this.commit.filling.hasNewExtents) return;
       this.#beginCheckpoint();
     }
-    if (this.#begun === null || this.#begun.isWriting) {
+    if (this.#active === null || this.#active.isWriting) {
       if (!this.#isMovingBusy) return;
-      this.#noteLate();
-      if (this.#isLate) this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
+      this.#checkOverdue();
+      if (this.#isOverdue) this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
       else this.commit.moveBusyLogs(this.#moveBytes("busy", newBytes));
       return;
     }
     if (!this.commit.journaled.hasOld) {
-      if (!this.commit.filling.hasNewExtents) this.#writing = this.#write(this.#begun);
+      if (!this.commit.filling.hasNewExtents) this.#writing = this.#write(this.#active);
     } else if (cycle.moveBytes > 0 && this.commit.movedBytes === 0) {
-      // There is no room. The next try comes when the next checkpoint would be due.
+      // The disk is full. Abandon this checkpoint, and retry when the next one is due.
       this.#endCheckpoint();
     } else {
       this.commit.moveSomeToExtents(this.#moveBytes("old", newBytes));
@@ -197,18 +196,18 @@ export class CheckpointManager {
   }
 
   /**
-   * The next checkpoint waits for the one that is written. If its sync takes long, the journal's records would fill the memory.
-   * So they move as if the next one had begun: all of them, since each buffer has records of all logs. That one is left out.
+   * Bounds memory while a slow checkpoint write delays the next checkpoint. That one is skipped, but the journaled
+   * records move as if it had started. All of them must move, because each buffer holds records of all logs.
    */
-  #noteLate(): void {
+  #checkOverdue(): void {
     const { journalBytes, journaled } = this.commit;
     const bytesMax = this.#store.limits.checkpointEveryJournalBytes;
-    if (this.#begun !== null && journalBytes - this.#journalBytes > bytesMax) {
+    if (this.#active !== null && journalBytes - this.#journalBytes > bytesMax) {
       this.#journalBytes = journalBytes;
       journaled.markOld();
-      this.#isLate = true;
+      this.#isOverdue = true;
     }
-    this.#isLate &&= journaled.hasOld;
+    this.#isOverdue &&= journaled.hasOld;
   }
 
   #isDue(): boolean {
@@ -222,7 +221,7 @@ export class CheckpointManager {
     );
   }
 
-  /** Moves more than arrives. Otherwise the journal would grow. */
+  /** Returns how many bytes to move. It exceeds the incoming bytes, or the journal would grow without bound. */
   #moveBytes(which: "busy" | "old", newBytes: number): number {
     const { cycleMoveBytesMin: min, cycleMoveBytesMax: max } = this.#store.limits;
     return Math.min(max, Math.max(min, MOVED_PER_NEW_BYTE[which] * newBytes));
@@ -232,7 +231,7 @@ export class CheckpointManager {
     return this.#store.epoch.nextGeneration >= GENERATIONS_PER_EPOCH;
   }
 
-  /** Checkpoints of few logs are small and cheap, so they are taken more often, and the journal stays short. */
+  /** Returns the journal bytes between checkpoints. Small checkpoints are cheap, so they are taken more often. */
   #journalBytesMax(): number {
     const { checkpointWriter } = this.#options;
     const { checkpointEveryJournalBytesMin: min, checkpointEveryJournalBytes: max } =
@@ -243,9 +242,9 @@ export class CheckpointManager {
     );
   }
 
-  /** Frees the space that the cycle's records released. They must be synced. */
-  giveBack(cycle: Cycle): void {
-    for (const range of cycle.releases) this.#store.files.give(range);
+  /** Frees the space that the cycle's catalog records released. Those records must be synced. */
+  freeReleased(cycle: Cycle): void {
+    for (const range of cycle.releases) this.#store.files.release(range);
     cycle.releases.length = 0;
     this.deleteUnused();
   }
@@ -259,7 +258,7 @@ export class CheckpointManager {
       };
       this.#background = this.#background.then(remove).catch((error) => {
         this.#unremoved.push(file);
-        logger.log("warn", "an empty data file could not be deleted", {
+        logger.log("warn", "failed to delete an empty data file", {
           file: file.name,
           error: String(error),
         });
@@ -275,7 +274,7 @@ export class CheckpointManager {
     }
   }
 
-  /** Creates the next file before it is needed, so that no cycle has to wait for it. */
+  /** Creates the next data file in advance, so that no cycle has to wait for it. */
   #maybeGrowAhead(): void {
     const { clock, files, limits } = this.#store;
     if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
@@ -291,7 +290,7 @@ export class CheckpointManager {
     this.#background = this.#background.then(() => growing);
   }
 
-  /** Resolves when no background work is left. */
+  /** Resolves when all background work has finished. */
   async idle(): Promise<void> {
     await this.#background;
     await this.#writing;
@@ -299,14 +298,14 @@ export class CheckpointManager {
     await this.#options.reserve.idle();
   }
 
-  /** Writes the first checkpoint of a new directory. Data files without a checkpoint would look like a broken store. */
+  /** Writes a new store's first checkpoint. Data files without a checkpoint would look like a corrupt store. */
   async writeFirst(): Promise<void> {
     await this.#options.checkpointWriter.write(() => this.#image(null));
   }
 
-  /** Writes the last checkpoint. All records must be in their logs' extents, and synced. */
+  /** Writes the shutdown checkpoint. All records must be in their logs' extents and synced. */
   async writeClean(): Promise<void> {
-    // One may have begun that waits for room. A clean checkpoint must say what the logs are, not what they were.
+    // Abandon any checkpoint that is waiting for space. A clean checkpoint must describe the logs' current state.
     this.#endCheckpoint();
     await this.#options.checkpointWriter.write(() => ({
       ...this.#image(this.#journalImage()),
@@ -314,7 +313,7 @@ export class CheckpointManager {
     }));
   }
 
-  /** Begins the first epoch of a process. If the disk is full, the first append that finds room begins it. */
+  /** Starts the process's first epoch. If the disk is full, the first append that finds free space starts it. */
   async start(): Promise<void> {
     try {
       await this.begin(null);
@@ -326,27 +325,27 @@ export class CheckpointManager {
     }
   }
 
-  /** Begins a new epoch after a write found no room, or when generations run out. @throws {DiskError} */
+  /** Starts a new epoch after a write ran out of space, or when the generations are exhausted. @throws {DiskError} */
   async restart(cycle: Cycle): Promise<void> {
     if (this.#isEpochExhausted) return await this.begin(cycle);
     this.#logFull();
     await this.begin(cycle);
     this.#isFullLogged = false;
-    this.#store.logger.log("info", "there is room on disk again: appends are accepted");
+    this.#store.logger.log("info", "disk space is available again; accepting appends");
   }
 
-  /** Every append on a full disk gets here, but one log line is enough until there is room. */
+  /** Logs the disk-full warning once per incident. Every rejected append calls it. */
   #logFull(): void {
     if (this.#isFullLogged) return;
     this.#isFullLogged = true;
-    this.#store.logger.log("warn", "the disk is full: appends are refused until there is room");
+    this.#store.logger.log("warn", "disk is full; rejecting appends until space is freed");
   }
 
   /**
-   * Begins a journal epoch: draws its number, starts a new journal, copies all journaled records into it,
-   * and writes both checkpoints. Unacknowledged frames of earlier epochs no longer count afterwards.
+   * Starts a journal epoch: picks a random epoch number, starts a new journal, copies all journaled records into it,
+   * and writes both checkpoints. This invalidates all unacknowledged frames of earlier epochs.
    *
-   * @throws {DiskError} Nothing that recovery depends on has changed on disk.
+   * @throws {DiskError} The on-disk state that recovery depends on is then unchanged.
    */
   async begin(cycle: Cycle | null): Promise<void> {
     const { journal, checkpointWriter } = this.#options;
@@ -354,11 +353,11 @@ export class CheckpointManager {
     const serial = ++this.serial;
     this.#endCheckpoint();
     await this.commit.syncDirtyFiles();
-    await this.#settleIndex();
+    await this.#syncRecoveredCheckpoint();
     epoch.number = 1 + random.below(0xffffffff);
     if (this.#isEpochExhausted) epoch.nextGeneration = 1;
-    // Space that the last cycle of the old epoch laid out and did not write.
-    this.#give(journal.log.rollBack());
+    // Free the space that the old epoch's last cycle allocated but did not write.
+    this.#release(journal.log.rollBack());
     this.#heldExtents.push(...journal.log.extents.splice(0));
     let start: LogImage;
     let startTail: Extent;
@@ -368,12 +367,12 @@ export class CheckpointManager {
       try {
         await this.#startJournal();
       } catch (error) {
-        // On a full disk, this cycle itself may free the space that is needed to go on.
+        // On a full disk, this cycle's own deletions may free the required space.
         if (!mayFree || !isNoSpace(error)) throw error;
         this.#dropJournal();
         await checkpointWriter.writeBoth(() => this.#image(null));
-        this.#giveOld();
-        this.giveBack(cycle);
+        this.#freeHeldExtents();
+        this.freeReleased(cycle);
         await this.#startJournal();
       }
       start = this.#journalImage();
@@ -381,32 +380,32 @@ export class CheckpointManager {
       await this.#copyRecords();
       await checkpointWriter.write(() => this.#image(start));
     } catch (error) {
-      // No checkpoint names the new journal. If it stayed, each refused append would take more of a full disk.
+      // No checkpoint references the new journal. Free it, or each rejected append would leak space on a full disk.
       if (isNoSpace(error)) this.#dropJournal();
       throw error;
     }
     await checkpointWriter.write(() => this.#image(start));
-    this.#giveOld();
-    if (cycle !== null && cycle.releases.length > 0) this.giveBack(cycle);
-    // ⛔ Not the journal's current tail: the copied records may have taken several extents.
+    this.#freeHeldExtents();
+    if (cycle !== null && cycle.releases.length > 0) this.freeReleased(cycle);
+    // ⛔ Do not use the journal's current tail, because the copied records may span several extents.
     this.#checkpointTail = startTail;
     this.#olderStart = this.#newerStart = { ...NO_REPLAY_START, serial };
-    this.#noteCheckpoint();
+    this.#resetCheckpointCounters();
   }
 
   /**
-   * ⛔ The name of the checkpoint that the store was recovered from may be in the page cache only, if the
-   * last process was killed between the rename and the directory's sync. Until it is durable, a power loss
-   * brings back the older checkpoint, which needs journal extents that count as free here.
+   * ⛔ Makes the recovered checkpoint durable. If the previous process was killed between the rename and the directory
+   * sync, the new name is only in the page cache. A power loss would then restore the older checkpoint, which needs
+   * journal extents that this process considers free.
    */
-  async #settleIndex(): Promise<void> {
+  async #syncRecoveredCheckpoint(): Promise<void> {
     const { checkpoint } = this.#options;
     if (checkpoint === null) return;
     await this.#store.disk.writeSmall(checkpoint.name, checkpoint.bytes);
     this.#options.checkpoint = null;
   }
 
-  /** Gives the journal its first extent, of which recovery sees the end. @throws {DiskError} */
+  /** Allocates the journal's first extent, and writes its end marker. @throws {DiskError} */
   async #startJournal(): Promise<void> {
     const { disk, limits, files, epoch } = this.#store;
     const { journal } = this.#options;
@@ -415,8 +414,8 @@ export class CheckpointManager {
     const isFresh = range.start >= range.file.writtenBytes;
     range.file.writtenBytes = Math.max(range.file.writtenBytes, range.start + range.length);
     journal.startEpoch(emptyExtent(range, epoch, { first: journal.log.laidOut, isFresh }));
-    // If older bytes stayed here and the process crashed before the next write, recovery would see a torn
-    // journal and take every log for uncertain. So zeroes are synced before a checkpoint names the extent.
+    // Sync zeroes before a checkpoint references the extent. Otherwise, after a crash before the next write, recovery
+    // would mistake stale bytes for a torn journal and mark every log as uncertain.
     const buffer = disk.newBuffer(DIRECT_BLOCK_BYTES);
     const { file: { disk: file }, start } = range;
     const { length } = buffer;
@@ -428,7 +427,7 @@ export class CheckpointManager {
   async #copyRecords(): Promise<void> {
     const { layout, journal } = this.#options;
     const { disk, journaled: records } = this.#store;
-    // A log that is being deleted is not in the checkpoint: its records would have no log.
+    // Drop the records of logs that are being deleted, because the checkpoint will not contain those logs.
     for (const log of [...records.logs]) {
       if (log.isClosed) records.drop(log);
     }
@@ -458,48 +457,48 @@ export class CheckpointManager {
       frames.get(log)!.push(layout.journaled[index]!);
     }
     for (const [log, journaled] of frames) records.replace(log, journaled);
-    // The frames belong to the logs now. When this layout is dropped, it must not release them.
+    // The logs now own the frames. Reset the layout so that undoing it cannot release them.
     layout.begin();
   }
 
   #dropJournal(): void {
-    this.#give(this.#options.journal.log.extents.splice(0));
+    this.#release(this.#options.journal.log.extents.splice(0));
   }
 
-  /** Call it when both checkpoints are of this epoch. */
-  #giveOld(): void {
-    this.#give(this.#heldExtents.splice(0));
+  /** Frees the held extents. Both checkpoints must be of the current epoch. */
+  #freeHeldExtents(): void {
+    this.#release(this.#heldExtents.splice(0));
   }
 
-  #give(extents: readonly Extent[]): void {
-    for (const { range } of extents) this.#store.files.give(range);
+  #release(extents: readonly Extent[]): void {
+    for (const { range } of extents) this.#store.files.release(range);
   }
 
   #beginCheckpoint(): void {
     const { describe, journal } = this.#options;
     const tail = journal.log.tail ?? null;
     const start = { serial: ++this.serial, extent: tail, bytes: tail?.usedBytes ?? 0 };
-    this.#begun = { journal: this.#journalImage(), tail, isWriting: false, start };
+    this.#active = { journal: this.#journalImage(), tail, isWriting: false, start };
     this.#isRequested = false;
     this.#store.mark.set(describe().nextLogId);
     this.commit.journaled.markOld();
     this.#isMovingBusy = true;
-    this.#noteCheckpoint();
+    this.#resetCheckpointCounters();
   }
 
   #endCheckpoint(): void {
-    this.#begun = null;
+    this.#active = null;
     this.#store.mark.clear();
   }
 
-  /** Writes a checkpoint while later cycles run. Everything before its mark must be in the logs' extents. */
-  async #write(begun: BegunCheckpoint): Promise<void> {
+  /** Writes a checkpoint concurrently with later cycles. All records before its mark must be in their extents. */
+  async #write(active: ActiveCheckpoint): Promise<void> {
     const { checkpointWriter } = this.#options;
     const { clock, logger } = this.#store;
-    begun.isWriting = true;
-    // ⛔ When a new journal epoch has begun, its checkpoints are newer than this one.
+    active.isWriting = true;
+    // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
     const mustBeCurrent = () => {
-      if (this.#begun !== begun) throw new Error("a new journal epoch has begun");
+      if (this.#active !== active) throw new Error("checkpoint superseded by a new journal epoch");
     };
     const pause = async () => {
       await clock.turns.next("checkpoint");
@@ -510,40 +509,40 @@ export class CheckpointManager {
       mustBeCurrent();
     };
     try {
-      await checkpointWriter.write(() => this.#image(begun.journal), { pause, sync });
-      if (this.#begun !== begun) return;
+      await checkpointWriter.write(() => this.#image(active.journal), { pause, sync });
+      if (this.#active !== active) return;
       const olderTail = this.#checkpointTail;
-      this.#checkpointTail = begun.tail;
+      this.#checkpointTail = active.tail;
       this.#dropBefore(olderTail);
-      [this.#olderStart, this.#newerStart] = [this.#newerStart, begun.start];
+      [this.#olderStart, this.#newerStart] = [this.#newerStart, active.start];
     } catch (error) {
-      if (this.#begun !== begun) return;
+      if (this.#active !== active) return;
       this.#writeFailure = error;
-      // The journal since the older checkpoint is kept: nothing is lost, a restart only takes longer.
-      logger.log("warn", "the checkpoint could not be written", { error: String(error) });
+      // The journal since the older checkpoint is retained. No data is lost, but recovery takes longer.
+      logger.log("warn", "failed to write a checkpoint", { error: String(error) });
     }
     this.#endCheckpoint();
   }
 
-  /** Frees the journal extents that not even the older checkpoint needs. */
+  /** Frees the journal extents that neither checkpoint needs. */
   #dropBefore(tail: Extent | null): void {
     if (tail === null) return;
     const { extents } = this.#options.journal.log;
-    this.#give(extents.splice(0, Math.max(0, extents.indexOf(tail))));
+    this.#release(extents.splice(0, Math.max(0, extents.indexOf(tail))));
   }
 
-  /** Index of the first journal extent that the newest checkpoint on disk needs; −1: the last one. */
+  /** Returns the index of the first journal extent that the newest checkpoint on disk needs, or -1 for the last one. */
   #olderFrom(): number {
     const { extents } = this.#options.journal.log;
     return this.#checkpointTail === null ? -1 : extents.indexOf(this.#checkpointTail);
   }
 
-  #noteCheckpoint(): void {
+  #resetCheckpointCounters(): void {
     this.#frameBytes = this.commit.frameBytes;
     this.#journalBytes = this.commit.journalBytes;
   }
 
-  /** Replay begins in the last extent. The others are listed so that the next process does not reuse them yet. */
+  /** Returns the journal's image. Replay starts in the last extent; the others are listed to prevent their reuse. */
   #journalImage(): LogImage {
     const image = copyLogImage(this.#options.journal.log.image());
     image.extents = image.extents.slice(this.#olderFrom());

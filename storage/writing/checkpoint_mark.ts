@@ -1,13 +1,13 @@
 /**
- * The point of the journal from which the next checkpoint will be replayed.
+ * The checkpoint mark: the journal position at which replay of the next checkpoint starts.
  *
- * A checkpoint needs all records before that point in their logs' extents. They move there a few at a time, while
- * appends go on, and that changes the logs. So when the last one has moved, the checkpoint must not say what the logs
- * are, but what they were at the mark: replay applies every catalog record after it.
+ * A checkpoint requires all records before the mark to be in their logs' extents. They move there incrementally while
+ * appends continue to modify the logs. Replay applies every catalog record after the mark, so the checkpoint must
+ * describe the logs as of the mark, not as of the time it is written:
  *
- * - Extents that a log got since the mark are left out. Their generations tell.
- * - Records that were written to the other extents since then may be included: replay finds them either way.
- * - Where extents were removed since the mark, the log's image from before that counts.
+ * - Extents allocated after the mark are omitted. Their generations identify them.
+ * - Records written to older extents after the mark may be included, because recovery finds them in either case.
+ * - If extents were removed after the mark, the checkpoint uses the log's image from before the removal.
  *
  * @module
  */
@@ -15,16 +15,16 @@
 import { copyLogImage, type LogImage } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 
-/** Every frame of this process carries these numbers. */
+/** The current journal epoch and its extent generation counter. Every frame carries an epoch and a generation. */
 export interface JournalEpoch {
   number: number;
   nextGeneration: number;
 }
 
-/** The mark of one store. */
+/** Tracks the mark, and retains the images of logs that lose extents after it. Set by the checkpoint manager. */
 export class CheckpointMark {
   readonly #epoch: JournalEpoch;
-  /** Generations of extents that were added since the mark begin with this one. `Infinity`: there is no mark. */
+  /** The first extent generation after the mark, or `Infinity` if no mark is set. */
   #generation = Infinity;
   #nextLogId = 0;
   readonly #images = new Map<number, LogImage>();
@@ -33,7 +33,7 @@ export class CheckpointMark {
     this.#epoch = epoch;
   }
 
-  /** Sets the mark at the journal's present end. `nextLogId`: logs from this id on don't exist yet. */
+  /** Sets the mark at the journal's current end. Logs with an id of `nextLogId` or higher are created after it. */
   set(nextLogId: number): void {
     this.#generation = this.#epoch.nextGeneration;
     this.#nextLogId = nextLogId;
@@ -45,18 +45,18 @@ export class CheckpointMark {
     this.#images.clear();
   }
 
-  /** ⛔ Call it before extents of a log are removed, or end earlier. */
-  keep(log: LogState): void {
+  /** ⛔ Saves the log's image as of the mark. Call it before removing or truncating any of the log's extents. */
+  preserve(log: LogState): void {
     if (this.#generation === Infinity || log.id >= this.#nextLogId) return;
     if (!this.#images.has(log.id)) this.#images.set(log.id, copyLogImage(this.#imageOf(log)));
   }
 
   /**
-   * What `logs`, those of now, were at the mark. Without a mark: what they are. Each is described when it is asked for,
-   * and the logs may change in between. ⛔ So encode each one before anything else runs.
+   * Yields the images of `logs` as of the mark, or their current images if no mark is set. Images are created lazily,
+   * and logs may change in between. ⛔ Encode each image before yielding to the event loop.
    *
-   * Logs that were deleted since the mark are left out, because not all of their records were moved to their extents.
-   * Replay ignores what it finds of them.
+   * Logs that were deleted after the mark are omitted, because not all of their records were moved to their extents.
+   * Replay ignores their journal records.
    */
   *images(logs: Iterable<LogState>): Generator<LogImage> {
     for (const log of logs) {
@@ -65,7 +65,7 @@ export class CheckpointMark {
     }
   }
 
-  /** Whether the log existed at the mark, and has neither got nor lost extents since. */
+  /** Returns whether the log existed at the mark and has neither gained nor lost extents since. */
   isUnchanged(log: LogState): boolean {
     return log.id < this.#nextLogId && !this.#images.has(log.id) && this.#firstNewExtent(log) < 0;
   }

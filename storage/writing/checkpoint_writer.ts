@@ -1,5 +1,5 @@
 /**
- * Writes checkpoints: the two files in turn while the store runs, both when a journal epoch begins.
+ * Writes the two checkpoint files: alternately during normal operation, and both at the start of a journal epoch.
  *
  * @module
  */
@@ -10,21 +10,21 @@ import type { ColdStorage } from "./cold_storage.ts";
 import type { Reserve } from "./reserve.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** Beyond this, a new buffer has room for the last checkpoint and half as much again. */
+/** Extra capacity of a new encoding buffer, in bytes. It is added to 1.5 times the size of the last checkpoint. */
 const BUFFER_BYTES_MIN = 64 * 1024;
 
-/** A store's state, as far as others know it. */
+/** The contents of a checkpoint, except the sequence number, which the writer assigns. */
 export type CheckpointContent = Omit<LazyStoreImage, "sequence">;
 
-/** What a checkpoint that is written beside other work waits for. If a call rejects, it is not written. */
+/** Hooks for a checkpoint that is written concurrently with commits. If a hook rejects, the checkpoint is aborted. */
 export interface CheckpointPauses {
-  /** Called between steps of the encoding: lets others run. */
+  /** Called between encoding steps, to yield to the event loop. */
   pause(): Promise<void>;
-  /** Called before the file is written: syncs what the checkpoint says is on disk. */
+  /** Called before the file is written, to sync the data that the checkpoint references. */
   sync(): Promise<void>;
 }
 
-/** What a {@link CheckpointWriter} works with. */
+/** Dependencies of a {@link CheckpointWriter}. */
 export interface CheckpointWriterOptions {
   cold: ColdStorage;
   reserve: Pick<Reserve, "growForCheckpoint">;
@@ -34,7 +34,7 @@ export interface CheckpointWriterOptions {
   sequence: number;
 }
 
-/** The checkpoint files of one store. */
+/** Owns a store's checkpoint files, and serializes writes to them. Called by the checkpoint manager. */
 export class CheckpointWriter {
   /** See `LogStore.observeCheckpoints()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
@@ -46,7 +46,7 @@ export class CheckpointWriter {
   #sequence: number;
   #lastBytes = 0;
   #writing: Promise<void> | null = null;
-  /** The last one's memory. With thousands of logs it has megabytes, which only a full collection would free. */
+  /** The previous encoding buffer, for reuse. With thousands of logs it has megabytes, which only a major GC frees. */
   #buffer: WeakRef<ByteWriter> | null = null;
 
   constructor(
@@ -60,7 +60,7 @@ export class CheckpointWriter {
     this.#sequence = sequence;
   }
 
-  /** Size of the newest checkpoint. */
+  /** Size of the newest checkpoint, in bytes. */
   get lengthBytes(): number {
     return this.#lastBytes;
   }
@@ -69,17 +69,17 @@ export class CheckpointWriter {
   }
 
   /**
-   * Replaces the older checkpoint. Without `pauses` everything in it must be synced.
+   * Replaces the older checkpoint. Without `pauses`, all data that the checkpoint references must already be synced.
    *
-   * ⛔ `describe` is called when others are done. Logs may be created until then. If the checkpoint had such a log, but the
-   * next id from before, the next process would give its id to another log, and one of the two would be lost.
+   * ⛔ `describe` is called only after earlier writes finish, because logs may be created until then. If a checkpoint
+   * contained such a log with a stale next id, the next process would reuse the id and lose one of the two logs.
    *
    * @throws {DiskError}
    */
   write(describe: () => CheckpointContent, pauses: CheckpointPauses | null = null): Promise<void> {
     return this.#afterOthers(() => {
       const replace = () => this.#replaceOlder(describe(), pauses);
-      // ⛔ First: a checkpoint leaves a log out only when its cold record is durable.
+      // ⛔ Write the cold list first. A checkpoint may omit a log only if its cold record is durable.
       const freezing = pauses === null ? undefined : this.#cold.beforeCheckpoint(pauses.pause);
       return freezing === undefined ? replace() : freezing.then(replace);
     });
@@ -98,8 +98,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * Replaces both checkpoints, so that nothing is recovered from an earlier journal epoch any more. New
-   * frames may overwrite that epoch's space afterwards.
+   * Replaces both checkpoints, so that recovery no longer uses an earlier journal epoch. New frames may then overwrite
+   * that epoch's space.
    */
   async writeBoth(describe: () => CheckpointContent): Promise<void> {
     await this.write(describe);
@@ -107,8 +107,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * ⛔ A checkpoint that could not be written uses up no sequence number. Otherwise the next one would
-   * replace the newest checkpoint. The older one would remain, and the journal that it needs is freed.
+   * ⛔ A failed write must not consume a sequence number. Otherwise the next write would replace the newest checkpoint
+   * instead of the older one, whose journal extents are then freed.
    */
   async #replaceOlder(image: CheckpointContent, pauses: CheckpointPauses | null): Promise<void> {
     const sequence = this.#sequence + 1;
@@ -125,7 +125,7 @@ export class CheckpointWriter {
     const growing = this.#reserve.growForCheckpoint(bytes.length);
     if (growing !== undefined) await growing;
     const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
-    // ⛔ The next start would trust it, and free the journal that still has what the disk has lost.
+    // ⛔ Never write after a store failure. The next start would trust the checkpoint and free the last copy of records.
     this.#mustNotHaveFailed();
     await disk.writeSmall(name, bytes);
     this.#sequence = sequence;
@@ -133,7 +133,7 @@ export class CheckpointWriter {
     if (releasing !== undefined) await releasing;
   }
 
-  /** Resolves when nothing is being written. */
+  /** Resolves when no write is in progress. */
   async idle(): Promise<void> {
     while (this.#writing !== null) await this.#writing.catch(() => {});
   }

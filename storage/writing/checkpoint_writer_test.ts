@@ -25,7 +25,7 @@ function sequencesOf(drive: SimDrive): number[] {
   );
 }
 
-/** A store with one log whose entries all stay in the journal, and one that has all in its own extents. */
+/** A store with one log whose entries are all in the journal, and one whose entries are all in its extents. */
 class TestStore {
   private constructor(readonly drive: SimDrive, readonly store: LogStore) {}
 
@@ -40,7 +40,7 @@ class TestStore {
     for (let i = 0; i < count; i++) await this.store.get("log")!.append(batch);
   }
 
-  /** Appends until that many checkpoints have been written. */
+  /** Appends until the given number of checkpoints has been written. */
   async untilCheckpoints(count: number): Promise<void> {
     for (let before = sequencesOf(this.drive).join(); count > 0;) {
       await this.append(1);
@@ -52,8 +52,8 @@ class TestStore {
   }
 
   /**
-   * Writes to all free space, then corrupts the newest checkpoint. `isFull`: before that a process finds no
-   * room to begin its journal epoch.
+   * Overwrites all free space, and then corrupts the newest checkpoint. With `isFull`, a process first runs out of
+   * space while starting its journal epoch.
    */
   async mustOpenFromOlder({ isFull = false } = {}): Promise<void> {
     const { drive, store } = this;
@@ -66,7 +66,7 @@ class TestStore {
     const [a, b] = sequences as [number, number];
     const [newer, older] = a > b ? CHECKPOINT_NAMES : CHECKPOINT_NAMES.toReversed();
     if (isFull) {
-      // The newest checkpoint can be written once more, but no new one.
+      // There is space to rewrite the newest checkpoint, but not for a new one.
       drive.fail({ op: "write", code: "NoSpace", file: newer!, after: 1, times: 100 });
       drive.fail({ op: "write", code: "NoSpace", file: older!, times: 100 });
       await open(drive);
@@ -84,7 +84,7 @@ class TestStore {
   }
 }
 
-Deno.test("A store opens from the older checkpoint after a checkpoint in between could not be written", async () => {
+Deno.test("A store opens from the older checkpoint after an intermediate checkpoint failed", async () => {
   for (const failures of [1, 2, 3]) {
     const drive = newDrive();
     const running = await TestStore.begin(drive);
@@ -100,7 +100,7 @@ Deno.test("A store opens from the older checkpoint after a checkpoint in between
   }
 });
 
-Deno.test("A store opens from an epoch's first checkpoint when the copied journal took several extents", async () => {
+Deno.test("A store opens from an epoch's first checkpoint when the copied journal spans several extents", async () => {
   const drive = newDrive();
   const first = await TestStore.begin(drive);
   await first.untilCheckpoints(1);
@@ -110,21 +110,21 @@ Deno.test("A store opens from an epoch's first checkpoint when the copied journa
   await second.mustOpenFromOlder();
 });
 
-Deno.test("A store opens from the older checkpoint after a process found no room to begin an epoch", async () => {
+Deno.test("A store opens from the older checkpoint after a process had no space to start an epoch", async () => {
   const drive = newDrive();
   const running = await TestStore.begin(drive);
   await running.untilCheckpoints(2);
   await running.mustOpenFromOlder({ isFull: true });
 });
 
-Deno.test("No log gets the id of one that was created while a checkpoint waited to be written", async () => {
+Deno.test("The id of a log that was created while a checkpoint was queued is never reused", async () => {
   let survivors = 0;
   for (let turns = 0; turns < 120; turns++) {
     const drive = newDrive();
     const store = await open(drive);
     const entry = batchOf(new Uint8Array(20));
     await store.create("first").append(entry);
-    // A refused write begins a new journal epoch, with two new checkpoints.
+    // A failed write starts a new journal epoch, with two new checkpoints.
     drive.fail({ op: "write", code: "NoSpace" });
     const refused = assert.rejects(store.get("first")!.append(entry));
     for (let turn = 0; turn < turns; turn++) await undefined;
@@ -140,7 +140,7 @@ Deno.test("No log gets the id of one that was created while a checkpoint waited 
   assert(survivors > 0);
 });
 
-Deno.test("A store opens when a log was cut and trimmed while a full disk began a journal epoch", async () => {
+Deno.test("A store opens after a log was truncated and trimmed while a full disk started a journal epoch", async () => {
   for (let turns = 0; turns < 120; turns += 4) {
     const drive = newDrive();
     const store = await open(drive);
@@ -150,7 +150,7 @@ Deno.test("A store opens when a log was cut and trimmed while a full disk began 
     await other.append(entry);
     const cut = log.truncateTail(50);
     for (let turn = 0; turn < turns; turn++) await undefined;
-    // Its two new checkpoints may have the cut and the trim before the journal has them.
+    // The two new checkpoints may contain the truncation and the trim before the journal does.
     drive.fail({ op: "write", code: "NoSpace" });
     await Promise.allSettled([other.append(entry), cut, log.trimHead(30)]);
     const again = await open(drive);

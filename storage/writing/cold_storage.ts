@@ -1,22 +1,22 @@
 /**
- * What checkpoints and the eraser need of the sealed logs. `../cold/cold_logs.ts` implements it.
+ * The interface through which checkpoints and the eraser use the cold list. Implemented by `../cold/cold_logs.ts`.
  *
  * @module
  */
 
-/** The sealed logs of one store. */
+/** Cold list state and checkpoint hooks of one store. */
 export interface ColdStorage {
-  /** Some sealed logs aren't cold yet. They may wait for the eraser. */
+  /** Whether any sealed logs are not cold yet. They may be waiting for the eraser. */
   readonly hasSealed: boolean;
-  /** Some work is done only with the next checkpoint. */
+  /** Whether pending work requires another checkpoint. */
   readonly needsCheckpoint: boolean;
-  /** The space of a deleted log isn't free yet, because its record could not be read. */
+  /** Whether a deleted log's space is still allocated because its cold record was unreadable. */
   readonly hasLostSpace: boolean;
   /**
-   * Writes to the cold list, before a checkpoint with a mark is encoded. `pause` lets others run. Returns a promise only
-   * if there is work, and never rejects.
+   * Updates the cold list before a checkpoint with a mark is encoded. `pause` yields to the event loop. Returns a
+   * promise only if there is work, and never rejects.
    */
   beforeCheckpoint(pause: () => Promise<void>): Promise<void> | undefined;
-  /** Call it when any checkpoint is durable. Returns a promise only if there is work, and never rejects. */
+  /** Called after each checkpoint becomes durable. Returns a promise only if there is work, and never rejects. */
   afterCheckpoint(): Promise<void> | undefined;
 }

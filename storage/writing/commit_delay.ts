@@ -1,9 +1,10 @@
 /**
- * Delays a large commit for the appends of those who were just answered.
+ * Briefly delays a large commit so that it includes the next appends of just-acknowledged producers.
  *
- * A client with five requests in flight sends the next ones as soon as it has its answers. If the first of them began a
- * commit, the others would need a second one, which takes as long. Waiting for them is cheaper, if they come within the time
- * of a commit. If they don't, the next commits aren't delayed. PostgreSQL's `commit_delay` is the same, set by hand.
+ * A producer with five requests in flight sends five more as soon as it receives the responses. If the first of them
+ * started a commit, the others would need a second commit of the same duration. Waiting is cheaper if they arrive
+ * within one commit's latency. If they do not, the next commits are not delayed. This is an adaptive version of
+ * PostgreSQL's `commit_delay`.
  *
  * @module
  */
@@ -11,20 +12,20 @@
 import type { Clock, Timer } from "../../world/mod.ts";
 import type { StorageLimits } from "../layout/mod.ts";
 
-/** The longest delay, however slow the disk is, milliseconds. */
+/** Maximum delay regardless of disk latency, in milliseconds. */
 const DELAY_MS_MAX = 5;
-/** So much of what is expected is enough: batches differ a little in their length. */
+/** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
 const ENOUGH_SHARE = 7 / 8;
-/** After each wait in vain, twice as many commits begin at once, up to so many. */
+/** Maximum number of commits that skip the delay. The number doubles after each delay that times out. */
 const SKIPPED_MAX = 512;
-/** Each wait that pays leaves so much of that number. A timer is late by milliseconds, so nine in ten must pay. */
+/** Decay of the skip count per successful delay. Timers fire milliseconds late, so nine in ten delays must succeed. */
 const SKIPPED_DECAY = 15 / 16;
 
-/** One per store. */
+/** Decides whether the next commit waits for more appends. Owned by the group commit. */
 export class CommitDelay {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
   readonly #bytesMin: number;
-  /** What the next commit should have, and until when it may wait for that. */
+  /** The target size of the next commit, and the deadline for reaching it. */
   #enoughBytes = 0;
   #untilMs = 0;
   #waiting: { resolve: () => void; timer: Timer } | null = null;
@@ -39,33 +40,33 @@ export class CommitDelay {
     this.#bytesMin = delayedCycleBytesMin;
   }
 
-  /** Call it when a commit that synced has ended. `bytes`: its appends, and those that wait for the next one. */
+  /** Called after each commit that synced. `bytes` counts its appends and those waiting for the next commit. */
   recordCommit({ bytes, endMs, startMs }: { bytes: number; startMs: number; endMs: number }): void {
     this.#enoughBytes = bytes < this.#bytesMin ? 0 : ENOUGH_SHARE * bytes;
     this.#untilMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
 
-  /** Resolves when the next commit, which has so many bytes, should begin. `undefined`: now. */
+  /** Resolves when the next commit should start, given its current size. Returns `undefined` to start immediately. */
   wait(pendingBytes: number): Promise<void> | undefined {
     if (pendingBytes >= this.#enoughBytes) return undefined;
     const leftMs = this.#untilMs - this.#clock.nowMs();
     if (leftMs <= 0 || this.#toSkip-- > 0) return undefined;
-    const timer = this.#clock.after(leftMs, () => this.#end({ hasPaid: false }));
+    const timer = this.#clock.after(leftMs, () => this.#end({ hasSucceeded: false }));
     return new Promise((resolve) => this.#waiting = { resolve, timer });
   }
 
-  /** Call it after each append, with the bytes of the next commit. */
+  /** Called after each append with the current size of the next commit. */
   recordAppend(pendingBytes: number): void {
     if (this.#waiting === null || pendingBytes < this.#enoughBytes) return;
-    this.#end({ hasPaid: this.#clock.nowMs() <= this.#untilMs });
+    this.#end({ hasSucceeded: this.#clock.nowMs() <= this.#untilMs });
   }
 
-  #end({ hasPaid }: { hasPaid: boolean }): void {
+  #end({ hasSucceeded }: { hasSucceeded: boolean }): void {
     const { resolve, timer } = this.#waiting!;
-    this.#backOff = hasPaid
+    this.#backOff = hasSucceeded
       ? SKIPPED_DECAY * this.#backOff
       : Math.min(SKIPPED_MAX, 2 * this.#backOff + 1);
-    this.#toSkip = hasPaid ? 0 : this.#backOff;
+    this.#toSkip = hasSucceeded ? 0 : this.#backOff;
     this.#enoughBytes = 0;
     this.#waiting = null;
     timer.cancel();

@@ -9,7 +9,7 @@ const COMMIT_MS = 4;
 const CLIENTS = 5;
 const APPENDS = 100;
 
-/** Clients that append again some time after their answer. Returns the number of commits, and the mean time of an append. */
+/** Runs clients that append again some time after each response. Returns the commit count and mean latency. */
 async function run({ bytes, thinkMs }: { bytes: number; thinkMs: (client: number) => number }) {
   const clock = new SimClock(), random = new SeededRandom(1);
   const plain = new SimDrive({ clock, random }).mount();
@@ -39,12 +39,12 @@ async function run({ bytes, thinkMs }: { bytes: number; thinkMs: (client: number
 
 const soon = (client: number) => 0.1 * (client + 1);
 
-Deno.test("LogStore commits large appends together if their clients come back soon", async () => {
+Deno.test("LogStore batches large appends into one commit if their clients append again quickly", async () => {
   assert((await run({ bytes: KIB, thinkMs: soon })).commits < 1.1 * APPENDS);
   assert((await run({ bytes: 10, thinkMs: soon })).commits > 1.9 * APPENDS, "not short ones");
 });
 
-Deno.test("LogStore stops waiting for clients that come back late", async () => {
+Deno.test("LogStore stops waiting for slow clients", async () => {
   const thinkMs = (client: number) => 3 * COMMIT_MS + client;
   const [long, short] = [await run({ bytes: KIB, thinkMs }), await run({ bytes: 10, thinkMs })];
   assert(long.meanMs < 1.1 * short.meanMs, `${long.meanMs} ms and ${short.meanMs} ms`);

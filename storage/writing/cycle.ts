@@ -1,6 +1,6 @@
 /**
- * A commit cycle until it is written. {@link Cycle} gathers what is appended, and who waits for it. {@link CycleLayout}
- * gives each frame a place in its log's own extents or in the journal. The result is a {@link WriteList} for the disk.
+ * Prepares a commit cycle. {@link Cycle} collects appends and their waiters. {@link CycleLayout} allocates each frame
+ * in its log's extents or in the journal, and produces a {@link WriteList} for the disk.
  *
  * @module
  */
@@ -23,53 +23,53 @@ import {
   bodyBytesOf,
   type BufferedRecords,
   type ChunkPool,
-  fetchOffsets,
-  NO_PIECES,
-  type Piece,
-  type PieceOwner,
+  type FrameOwner,
+  NO_STAGED_FRAMES,
+  positionsOf,
+  type StagedFrame,
   Staging,
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 
-/** One cycle: first it is filled, then it is in flight, then it is reused. */
+/** The appends, catalog records and waiters of one commit cycle. The group commit fills, commits and reuses it. */
 export class Cycle {
   readonly staging: Staging;
-  /** Logs with bytes in this cycle. */
+  /** Logs that have data in this cycle. */
   readonly dirty: LogState[] = [];
   readonly records: CatalogRecord[] = [];
-  /** Space that is free once the records are synced. */
+  /** Space to free once the catalog records are synced. */
   readonly releases: ByteRange[] = [];
-  /** Logs whose journaled records are to move to their extents in this cycle. */
+  /** Logs whose journaled records must move to their extents in this cycle. */
   readonly movingToExtents = new Set<LogState>();
-  /** About so many bytes of journaled records move to their logs' extents beside it, oldest first. */
+  /** Approximate bytes of journaled records to move to their extents concurrently with this cycle, oldest first. */
   moveBytes = 0;
-  /** Everything written so far is to be synced, whatever the logs' durability. */
+  /** Whether to sync all data written so far, regardless of the logs' durability. */
   mustSync = false;
   /**
-   * Its records say which extents the last moved records are in. ⛔ No checkpoint may begin or be written before this
-   * cycle: replay would add the extents twice, or not find them.
+   * Whether `records` contains the extents that the last move allocated. ⛔ No checkpoint may start or be written before
+   * this cycle commits. Otherwise replay would add the extents twice or miss them.
    */
   hasNewExtents = false;
-  /** There was no room for its first records. They wait for other work: trying again at once would never end. */
+  /** Whether it inherited records from a cycle that ran out of space. They wait for other work to avoid a busy loop. */
   hasRejectedRecords = false;
   pendingBytes = 0;
-  /** Some of its logs acknowledge after a sync. */
+  /** Whether any of its logs requires a sync before acknowledgement. */
   isAnySynced = false;
-  /** It is as durable as its logs require: its appends can't be rejected any more. */
+  /** Whether the cycle meets its logs' durability modes. Its appends can no longer be rejected. */
   isDurable = false;
-  /** All its appends are resolved or rejected. */
+  /** Whether all of its appends are resolved or rejected. */
   isAcknowledged = false;
-  /** Number of appends that are resolved, or rejected with the whole cycle. */
-  #answered = 0;
-  /** The bytes of each dirty log, once the cycle has started. Without pieces it has a short append. */
-  readonly #pieces = new ReusedList<readonly Piece[]>();
+  /** Number of appends that were resolved, or rejected by {@link rejectAll}. */
+  #settledCount = 0;
+  /** The data of each dirty log after {@link close}. An empty list means that the log has one short append. */
+  readonly #stagedFrames = new ReusedList<readonly StagedFrame[]>();
   readonly #short = new ShortAppends();
   readonly #shortParts: readonly BufferedRecords[] = [this.#short];
-  // One array per field: an object per waiting append would be the most expensive part of an append.
+  // Parallel arrays, because allocating an object per waiter would dominate the cost of an append.
   readonly #waiters = new ReusedList<AppendWaiter>();
   readonly #positions = new ReusedList<number>();
-  /** `null`: the append was rejected with its log. */
+  /** The log of each append, or `null` if the append was already rejected. */
   readonly #logs = new ReusedList<LogState>();
   readonly #watchers: { resolve: () => void; reject: (error: Error) => void }[] = [];
 
@@ -82,12 +82,12 @@ export class Cycle {
       (this.hasNewExtents && !this.hasRejectedRecords) || this.#watchers.length > 0;
   }
 
-  /** Number of appends that wait for it. */
+  /** Number of appends that wait for this cycle. */
   get waiters(): number {
     return this.#waiters.length;
   }
 
-  /** Copies the batch, with so many payload bytes. */
+  /** Copies a batch into the cycle. */
   add(log: LogState, batch: RecordBatch, payloadBytes: number): void {
     const { length } = batch.bytes;
     this.pendingBytes += length;
@@ -96,45 +96,47 @@ export class Cycle {
       this.isAnySynced ||= log.durability === "each";
       const isShort = length <= SHORT_APPEND_BYTES_MAX && !log.writesToExtents;
       if (isShort) return this.#short.set(log.dirtyIndex, batch, payloadBytes);
-    } else if (log.pieces === NO_PIECES) {
+    } else if (log.stagedFrames === NO_STAGED_FRAMES) {
       this.staging.addBuffered(log, this.#short.at(log.dirtyIndex));
     }
     this.staging.add(log, batch, payloadBytes);
   }
 
-  /** Ends the filling. Later appends go to another cycle. */
+  /** Closes the cycle to appends. Later appends go to the next cycle. */
   close(): void {
     for (let index = 0; index < this.dirty.length; index++) {
       const log = this.dirty[index]!;
-      this.#pieces.push(log.pieces);
-      log.pieces = NO_PIECES;
+      this.#stagedFrames.push(log.stagedFrames);
+      log.stagedFrames = NO_STAGED_FRAMES;
       log.dirtyIndex = -1;
     }
   }
 
-  /** The bytes of a dirty log, once the cycle has started. ⚠ They are valid until the next call. */
+  /** Returns the data of a dirty log after {@link close}. ⚠ The result is valid only until the next call. */
   partsAt(index: number): readonly BufferedRecords[] {
-    const pieces = this.#pieces.items[index]!;
-    if (pieces !== NO_PIECES) return pieces;
+    const stagedFrames = this.#stagedFrames.items[index]!;
+    if (stagedFrames !== NO_STAGED_FRAMES) return stagedFrames;
     this.#short.at(index);
     return this.#shortParts;
   }
 
-  /** The same with room for the headers of frames. */
-  piecesAt(index: number): readonly Piece[] {
-    const owner: PieceOwner = { pieces: this.#pieces.items[index]!, blockOffset: -1 };
-    if (owner.pieces === NO_PIECES) this.staging.addBuffered(owner, this.#short.at(index));
-    return this.#pieces.items[index] = owner.pieces;
+  /** Like {@link partsAt}, but with headroom for frame headers. */
+  stagedFramesAt(index: number): readonly StagedFrame[] {
+    const owner: FrameOwner = { stagedFrames: this.#stagedFrames.items[index]!, blockOffset: -1 };
+    if (owner.stagedFrames === NO_STAGED_FRAMES) {
+      this.staging.addBuffered(owner, this.#short.at(index));
+    }
+    return this.#stagedFrames.items[index] = owner.stagedFrames;
   }
 
-  /** Adds the caller that waits for the log's newest batch. */
+  /** Registers the waiter of the log's newest batch. */
   addWaiter(log: LogState, position: number, waiter: AppendWaiter): void {
     this.#waiters.push(waiter);
     this.#positions.push(position);
     this.#logs.push(log);
   }
 
-  /** Puts records of a refused cycle before its own. One by one: a call can't take the records of very many new logs. */
+  /** Prepends the catalog records of a rejected cycle. Avoids spread arguments, which could overflow the stack. */
   recordFirst(records: readonly CatalogRecord[]): void {
     this.hasRejectedRecords = true;
     const later = this.records.splice(0);
@@ -142,7 +144,7 @@ export class Cycle {
     for (const record of later) this.records.push(record);
   }
 
-  /** Removes the records of new extents: they don't count, or a checkpoint has them. */
+  /** Removes the records of new extents, which are either invalid or already in a checkpoint. */
   dropNewExtents(): void {
     if (!this.hasNewExtents) return;
     this.hasNewExtents = false;
@@ -151,15 +153,15 @@ export class Cycle {
     for (const record of others) this.records.push(record);
   }
 
-  /** Resolves or rejects with the whole cycle. */
+  /** Resolves when the cycle is acknowledged, and rejects if it fails. */
   done(): Promise<void> {
     return new Promise((resolve, reject) => this.#watchers.push({ resolve, reject }));
   }
 
-  /** Resolves up to `count` more appends, in order. Returns whether more wait. */
+  /** Resolves up to `count` more appends, in order. Returns whether any remain. */
   resolveSome(count: number): boolean {
-    const end = Math.min(this.#answered + count, this.#waiters.length);
-    while (this.#answered < end) this.#resolve(this.#answered++);
+    const end = Math.min(this.#settledCount + count, this.#waiters.length);
+    while (this.#settledCount < end) this.#resolve(this.#settledCount++);
     if (end < this.#waiters.length) return true;
     this.isAcknowledged = true;
     for (const { resolve } of this.#watchers) resolve();
@@ -169,7 +171,7 @@ export class Cycle {
 
   rejectAll(error: Error): void {
     this.isAcknowledged = true;
-    while (this.#answered < this.#waiters.length) this.#reject(this.#answered++, error);
+    while (this.#settledCount < this.#waiters.length) this.#reject(this.#settledCount++, error);
     for (const { reject } of this.#watchers) reject(error);
   }
 
@@ -185,7 +187,7 @@ export class Cycle {
     try {
       this.#waiters.items[index]!.resolve(this.#positions.items[index]!);
     } catch (bug) {
-      // It is reported as one in a promise's callback. The others wait for the same cycle.
+      // Report it as an unhandled rejection, and continue to resolve the cycle's other waiters.
       void Promise.reject(bug);
     }
   }
@@ -196,30 +198,32 @@ export class Cycle {
     rejectLater(this.#waiters.items[index]!, error);
   }
 
-  /** Removes a log's bytes from a cycle that is being filled. */
+  /** Removes a log's data from a cycle that is still being filled. */
   dropLog(log: LogState): void {
     if (!log.isDirty) return;
-    const { dirtyIndex: index, pieces } = log;
-    this.pendingBytes -= bodyBytesOf(pieces === NO_PIECES ? [this.#short.at(index)] : pieces);
-    // The last log takes its place.
+    const { dirtyIndex: index, stagedFrames } = log;
+    this.pendingBytes -= bodyBytesOf(
+      stagedFrames === NO_STAGED_FRAMES ? [this.#short.at(index)] : stagedFrames,
+    );
+    // Move the last log into the vacated slot.
     const last = this.dirty.at(-1)!;
-    if (last.pieces === NO_PIECES) this.#short.move(last.dirtyIndex, index);
+    if (last.stagedFrames === NO_STAGED_FRAMES) this.#short.move(last.dirtyIndex, index);
     this.dirty[last.dirtyIndex = index] = last;
     this.dirty.pop();
     log.dirtyIndex = -1;
-    log.pieces = NO_PIECES;
+    log.stagedFrames = NO_STAGED_FRAMES;
     this.staging.closeOpen();
   }
 
-  /** Makes it ready to be filled again. */
+  /** Resets the cycle for reuse. */
   clear(): void {
     this.staging.clear();
     this.#short.clear();
-    for (let index = 0; index < this.#pieces.length; index++) {
-      this.staging.recycle(this.#pieces.items[index]!);
+    for (let index = 0; index < this.#stagedFrames.length; index++) {
+      this.staging.recycle(this.#stagedFrames.items[index]!);
     }
     emptyList(this.dirty);
-    this.#pieces.clear();
+    this.#stagedFrames.clear();
     emptyList(this.records);
     emptyList(this.releases);
     this.#waiters.clear();
@@ -231,27 +235,27 @@ export class Cycle {
     this.hasNewExtents = this.hasRejectedRecords = false;
     this.moveBytes = this.pendingBytes = 0;
     this.isAnySynced = this.isDurable = this.isAcknowledged = false;
-    this.#answered = 0;
+    this.#settledCount = 0;
   }
 }
 
-/** ⛔ Not at once: the log first takes its records back, and then the waiter looks where it ends. */
+/** ⛔ Rejects asynchronously, so that the log has rolled back its records before the waiter reads the log's end. */
 export function rejectLater(waiter: AppendWaiter, error: Error): void {
   queueMicrotask(() => waiter.reject(error));
 }
 
-/** For an append of nothing. */
+/** Resolves an empty append asynchronously. */
 export function resolveLater(waiter: AppendWaiter, position: number): void {
   queueMicrotask(() => waiter.resolve(position));
 }
 
-/** The logs of a cycle that write to the journal. */
+/** A view of the logs in a cycle that write to the journal. */
 class CycleData implements JournalDataList, JournalData {
   log!: LogState;
   position = 0;
   offset = 0;
   parts!: readonly BufferedRecords[];
-  /** Their places in the cycle. */
+  /** Their indexes in `Cycle.dirty`. */
   readonly indexes: number[] = [];
   readonly #cycle: Cycle;
 
@@ -264,16 +268,16 @@ class CycleData implements JournalDataList, JournalData {
   }
 
   at(index: number): JournalData {
-    const place = this.indexes[index]!;
-    const log = this.log = this.#cycle.dirty[place]!;
+    const location = this.indexes[index]!;
+    const log = this.log = this.#cycle.dirty[location]!;
     this.position = log.writtenPosition;
     this.offset = log.writtenOffset;
-    this.parts = this.#cycle.partsAt(place);
+    this.parts = this.#cycle.partsAt(location);
     return this;
   }
 }
 
-/** The dirty log at an index of a cycle. */
+/** The state needed to resume a layout at one of the cycle's dirty logs. */
 interface LayoutStep {
   cycle: Cycle;
   data: CycleData;
@@ -282,26 +286,26 @@ interface LayoutStep {
 
 const NO_DATA: JournalDataList = Object.freeze([]);
 
-/** Lays out one cycle after the other. */
+/** Allocates a cycle's frames in log extents or the journal. The group commit reuses one instance for all cycles. */
 export class CycleLayout {
   data: JournalDataList = NO_DATA;
-  /** The frame in memory for each of them. */
+  /** The in-memory frame number of each item in `data`. */
   journaled: number[] = [];
   journalMoved = false;
   readonly #store: StoreParts;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
-  readonly #lone: SingleLogWrites;
-  /** This cycle has one log, and writes to its extents. */
-  #isLone = false;
-  /** Number of the cycle's records before the layout added any. */
+  readonly #singleLog: SingleLogWrites;
+  /** Whether this cycle is a single-log write, which goes directly to the log's extents. */
+  #isSingleLog = false;
+  /** Number of catalog records in the cycle before the layout added its own. */
   #givenRecords = 0;
 
   constructor(store: StoreParts, journal: Journal, placer: ExtentPlacer) {
     this.#store = store;
     this.#journal = journal;
     this.#placer = placer;
-    this.#lone = new SingleLogWrites(store.limits);
+    this.#singleLog = new SingleLogWrites(store.limits);
   }
 
   /** The writes of this cycle. */
@@ -314,21 +318,21 @@ export class CycleLayout {
   }
 
   /**
-   * Returns `undefined` if it is done at once, which is usual.
+   * Allocates the cycle's frames. Returns `undefined` if that completes synchronously, which is the common case.
    *
-   * @throws {DiskError} `NoSpace` if there is no room even in the journal.
+   * @throws {DiskError} `NoSpace` if even the journal has no free space.
    */
   layOut(cycle: Cycle): Promise<void> | undefined {
     this.begin();
     this.#givenRecords = cycle.records.length;
     const data = this.data = new CycleData(cycle);
     const { dirty, pendingBytes } = cycle;
-    this.#isLone = dirty.length > 0 &&
-      this.#lone.takes(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
+    this.#isSingleLog = dirty.length > 0 &&
+      this.#singleLog.accepts(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
     return this.#layOutFrom(0, cycle, data);
   }
 
-  /** From the dirty log at this index on. */
+  /** Lays out the dirty logs, starting at index `first`. */
   #layOutFrom(first: number, cycle: Cycle, data: CycleData): Promise<void> | undefined {
     for (let index = first; index < cycle.dirty.length; index++) {
       const log = cycle.dirty[index]!;
@@ -336,40 +340,40 @@ export class CycleLayout {
         data.indexes.push(index);
         continue;
       }
-      const placed = this.#placer.tryPlace(log, cycle.piecesAt(index), cycle);
-      if (typeof placed === "boolean") this.#notePlaced(placed, { cycle, data, index });
+      const placed = this.#placer.tryPlace(log, cycle.stagedFramesAt(index), cycle);
+      if (typeof placed === "boolean") this.#recordPlacement(placed, { cycle, data, index });
       else return this.#layOutAfter(placed, { cycle, data, index });
     }
     if (cycle.movingToExtents.size > 0) return this.#layOutMoving(cycle);
     const isOnly = cycle.dirty.length === 1 && data.length === 0;
-    if (isOnly) this.#lone.widen(cycle.dirty[0]!, this.list.writes);
+    if (isOnly) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
     return this.layOutJournal(cycle);
   }
 
   async #layOutAfter(placed: Promise<boolean>, step: LayoutStep): Promise<void> {
-    this.#notePlaced(await placed, step);
+    this.#recordPlacement(await placed, step);
     await this.#layOutFrom(step.index + 1, step.cycle, step.data);
   }
 
-  #notePlaced(isPlaced: boolean, { cycle, data, index }: LayoutStep): void {
+  #recordPlacement(isPlaced: boolean, { cycle, data, index }: LayoutStep): void {
     const log = cycle.dirty[index]!;
     if (isPlaced) {
       if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
     } else if (fitsJournalRecord(cycle.partsAt(index))) data.indexes.push(index);
-    else throw new DiskError("allocate", "NoSpace", "", `no room for an extent of ${log.name}`);
+    else throw new DiskError("allocate", "NoSpace", "", `no space for an extent of ${log.name}`);
   }
 
-  /** What was appended to these logs is in their extents already, or in this cycle's part of the journal. */
+  /** Lays out the logs in `movingToExtents`. Their new appends are already allocated in extents or in the journal. */
   async #layOutMoving(cycle: Cycle): Promise<void> {
     for (const log of cycle.movingToExtents) {
       const isPlaced = log.laidOut.position > log.extentsWritten.position;
       if (!log.hasJournaled || log.isClosed || isPlaced) continue;
-      await this.#placer.tryPlace(log, NO_PIECES, cycle);
+      await this.#placer.tryPlace(log, NO_STAGED_FRAMES, cycle);
     }
     await this.layOutJournal(cycle);
   }
 
-  /** Begins the layout of a new cycle. */
+  /** Resets the layout for a new cycle. */
   begin(): void {
     this.#placer.begin();
     this.data = NO_DATA;
@@ -377,35 +381,35 @@ export class CycleLayout {
     this.journalMoved = false;
   }
 
-  /** Lays out the journal's part: the records, and what is in `data`. */
+  /** Lays out the journal's frames for the catalog records and for `data`. */
   layOutJournal({ dirty, records }: Pick<Cycle, "dirty" | "records">): Promise<void> | undefined {
     this.journalMoved = records.length > 0 || this.data.length > 0;
     if (!this.journalMoved) return undefined;
     const options = { hasAppends: dirty.length + this.data.length > 0 };
     const layOut = () => void (this.journaled = this.#journal.layOut(records, this.data, options));
-    return this.#placer.maybe(layOut) ? undefined : this.#placer.withRoom(layOut);
+    return this.#placer.tryLayOut(layOut) ? undefined : this.#placer.layOutOrGrow(layOut);
   }
 
   /**
-   * Undoes a layout, so that its frames don't count. If that leaves no trace, it returns the records that
-   * the cycle had before the layout; the next cycle can write them. `null`: a new journal epoch must begin.
+   * Rolls back the layout. If the rollback is complete, returns the cycle's original catalog records for the next cycle
+   * to write. Otherwise returns `null`, and the caller must start a new journal epoch.
    */
   undo(cycle: Cycle, { hasWritten }: { hasWritten: boolean }): CatalogRecord[] | null {
     const isUntouched = !hasWritten && cycle.releases.length === 0 &&
       this.#journal.log.laidOut.position === this.#journal.log.extentsWritten.position &&
       this.placements.every(({ log, tail, wasPopped }) =>
-        // False if the log was cut or trimmed while the layout waited for a file.
-        tail === undefined || (wasPopped ? tail.isGone : log.extents.includes(tail))
+        // False if the log was truncated or trimmed while the layout waited for a new file.
+        tail === undefined || (wasPopped ? tail.isFreed : log.extents.includes(tail))
       );
-    this.#lone.forget();
-    for (const extent of this.#journal.log.rollBack()) this.#store.files.give(extent.range);
+    this.#singleLog.invalidate();
+    for (const extent of this.#journal.log.rollBack()) this.#store.files.release(extent.range);
     this.#placer.undo({ isUntouched });
     return isUntouched ? cycle.records.slice(0, this.#givenRecords) : null;
   }
 
   #writesToExtents(cycle: Cycle, index: number): boolean {
     const log = cycle.dirty[index]!;
-    if (this.#isLone) return true;
+    if (this.#isSingleLog) return true;
     if (cycle.movingToExtents.size > 0 && cycle.movingToExtents.has(log)) return true;
     const parts = cycle.partsAt(index);
     const bytes = log.journaledOnlyBytes + bodyBytesOf(parts);
@@ -413,14 +417,14 @@ export class CycleLayout {
   }
 }
 
-/** The journal takes all that a log has in a cycle as one record. One part always fits. */
+/** Returns whether a log's data in a cycle fits into one journal record. A single part always fits. */
 function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
-  return parts.length === 1 || fetchOffsets(parts) <= FRAME_POSITIONS_MAX;
+  return parts.length === 1 || positionsOf(parts) <= FRAME_POSITIONS_MAX;
 }
 
 /**
- * ⛔ Tells the journal how far a log reaches, when its new records go to its extents and those before them are in the
- * journal. Otherwise, if the disk loses the new ones, recovery could think that the log ends where the journal does.
+ * ⛔ Returns an empty data record that stores the log's end in the journal. It is needed when a log switches from the
+ * journal to its extents. Otherwise, if the disk lost the new frames, recovery would end the log at its journaled data.
  */
 function writtenRecord({ id, laidOut, extentsSyncedPosition }: LogState): CatalogRecord {
   const { offset, position } = laidOut;

@@ -13,7 +13,7 @@ function newFiles(): DataFile[] {
   });
 }
 
-/** Adds one write per file and round. None follows the previous one. */
+/** Adds one write per file and iteration. No two writes are contiguous. */
 function addTo(list: WriteList, files: readonly DataFile[], rounds: number): void {
   for (let round = 0; round < rounds; round++) {
     for (const file of files) {
@@ -22,7 +22,7 @@ function addTo(list: WriteList, files: readonly DataFile[], rounds: number): voi
   }
 }
 
-Deno.test("WriteList.touched has each written file once per cycle", () => {
+Deno.test("WriteList.touched lists each written file once per cycle", () => {
   const list = new WriteList();
   const files = newFiles();
   for (const written of [files, files.slice(0, 3), [], files.slice(2)]) {

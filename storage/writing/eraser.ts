@@ -1,19 +1,19 @@
 /**
- * Erases deleted data from the data files, and returns free space to the file system (spec/DECISIONS.md, 87).
+ * Erases deleted data from the data files, and returns free space to the file system (docs/internals/erasure.md).
  *
- * Freed space is reused as it is, so writes never wait for erasure. Each file tracks its *stale* ranges: those that were
- * freed and not erased since. A pass erases them, whoever owns them by then:
+ * Freed space is reused without erasure, so writes never wait for the eraser. Each file tracks its *stale* ranges,
+ * which were freed but not yet erased. A pass erases them regardless of their current owner:
  *
- * | the stale range is                       | the pass                                                   |
- * | ---------------------------------------- | ---------------------------------------------------------- |
- * | free, and longer than the store needs    | punches a hole; without that call it writes zeroes         |
- * | free otherwise                           | writes zeroes                                              |
- * | in an extent, behind its frames          | writes zeroes                                              |
- * | in an extent, under its frames           | does nothing: the frames have overwritten it               |
- * | in the journal, before both checkpoints  | writes zeroes                                              |
+ * | stale range                             | action                                            |
+ * | --------------------------------------- | ------------------------------------------------- |
+ * | free, in excess of the store's needs    | punch a hole; write zeroes if that is unsupported |
+ * | free, otherwise                         | write zeroes                                      |
+ * | in an extent, after its frames          | write zeroes                                      |
+ * | in an extent, under its frames          | none, because the frames have overwritten it      |
+ * | in the journal, before both checkpoints | write zeroes                                      |
  *
- * ⛔ Each step decides what to erase, and writes it, between two commit cycles. Then no frame is laid out or in flight.
- * Otherwise zeroes could land on a frame that was acknowledged meanwhile.
+ * ⛔ Each step selects and writes its range between two commit cycles, when no frame is allocated or in flight.
+ * Otherwise the zeroes could overwrite a frame that was acknowledged in the meantime.
  *
  * @module
  */
@@ -35,9 +35,9 @@ import type { Journal } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** Maximum length of one write of zeroes, bytes. The next commit waits for it. */
+/** Maximum size of one zero-filling write, in bytes. It blocks the next commit. */
 const STEP_BYTES = 256 * 1024;
-/** The pause after each {@link STEP_BYTES} of I/O, milliseconds. It limits the rate to 64 MiB/s. */
+/** Delay after each {@link STEP_BYTES} of I/O, in milliseconds. It limits the rate to 64 MiB/s. */
 const PAUSE_MS = 4;
 /** Minimum number of bytes that the rate limit charges for a range. */
 const RANGE_COST_BYTES_MIN = 16 * 1024;
@@ -45,38 +45,38 @@ const RANGE_COST_BYTES_MIN = 16 * 1024;
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
 /** Number of changed files after which the eraser syncs. The disk keeps a file open until it is synced. */
 const UNSYNCED_FILES_MAX = 64;
-/** Maximum length of one punch, bytes. The file system blocks writes to the file meanwhile. */
+/** Maximum size of one hole punch, in bytes. The file system blocks writes to the file during a punch. */
 const PUNCH_BYTES_MAX = 32 * 1024 * 1024;
-/** Number of extents that are checked between two pauses. */
+/** Number of extents to check before yielding. */
 const EXTENTS_PER_YIELD = 8192;
-/** A range escapes a round only if it changes its owner during that round. Each round is shorter than the last. */
+/** Maximum iterations per pass. An iteration misses only ranges that change owner during it, so each one is shorter. */
 const ROUNDS_MAX = 8;
 
-/** What an {@link Eraser} works with. */
+/** Dependencies of an {@link Eraser}. */
 export interface EraserOptions {
   readonly checkpoints: CheckpointManager;
   readonly cold: ColdStorage;
   readonly commit: GroupCommit;
   readonly journal: Journal;
-  /** All logs except the journal and the cold ones, which have no stale ranges (C5). */
+  /** Returns all logs except the journal and the cold logs, which have no stale ranges (C5). */
   readonly logs: () => Iterable<LogState>;
 }
 
-/** Erases the deleted data of one store. The store tells it of deletions, and the store's owner runs the passes. */
+/** Erases the deleted data of one store. The store reports deletions to it, and the store's owner triggers passes. */
 export class Eraser {
   readonly #store: StoreParts;
   readonly #options: EraserOptions;
   readonly #stop = new AbortController();
-  /** Something was deleted since the last successful pass began. A store that was reopened can't know, and assumes so. */
+  /** Whether data was deleted since the last successful pass started. Initially true for a reopened store. */
   #isNeeded: boolean;
-  /** The journal has deleted records unless both checkpoints have a higher serial number than this. */
+  /** The journal contains deleted records until both checkpoints have a higher serial number than this. */
   #deletedAtSerial: number;
-  /** Logs whose last cut may not be durable. */
+  /** Logs whose last truncation may not be durable yet. */
   #truncatedLogs = new WeakSet<LogState>();
-  /** The last pass failed, or the file system refused to punch a hole. */
+  /** Whether the last pass failed or could not punch holes. */
   #isStuck = false;
   #canPunch = true;
-  /** The last pass. It never rejects. */
+  /** The most recent pass. Never rejects. */
   #pass: Promise<void> = Promise.resolve();
   #onProgress: () => void = () => {};
   #costBytes = 0;
@@ -88,11 +88,11 @@ export class Eraser {
     this.#store = store;
     this.#options = options;
     this.#isNeeded = !options.isNew;
-    // ⛔ A start on a full disk begins no epoch. The old journal may then still have records of deleted logs.
+    // ⛔ On a full disk, startup begins no new epoch, so the old journal may still contain records of deleted logs.
     this.#deletedAtSerial = options.isNew ? -1 : 0;
   }
 
-  /** Bytes of free space that the next pass returns to the file system. 0 if the last pass could not return any. */
+  /** Free bytes that the next pass will return to the file system. 0 if the last pass could not return any. */
   get returningBytes(): number {
     if (!this.#isNeeded || this.#isStuck) return 0;
     const { files, limits } = this.#store;
@@ -103,29 +103,31 @@ export class Eraser {
     return Math.max(0, bytes - limits.freeBytesRetained);
   }
 
-  /** Call it when a log is deleted or trimmed. */
+  /** Must be called when a log is deleted or trimmed. */
   recordDeletion(): void {
     this.#isNeeded = true;
     this.#deletedAtSerial = this.#options.checkpoints.serial;
   }
 
-  /** ⛔ Call it before a log's tail is cut. Until the cut is durable, a crash brings the cut frames back. */
+  /** ⛔ Call before truncating a log's tail. Until the truncation is durable, a crash restores the removed frames. */
   recordTruncation(log: LogState): void {
     this.#truncatedLogs.add(log);
     this.recordDeletion();
   }
 
-  /** See `LogStore.erase`. Passes run one after the other. */
+  /** See `LogStore.erase`. Passes are serialized. */
   erase(onProgress: () => void): Promise<void> {
     const pass = this.#pass.then(() => {
       const erasing = this.#maybeRunPass(onProgress);
-      return this.#options.cold.needsCheckpoint ? erasing.finally(() => this.#helpCold()) : erasing;
+      return this.#options.cold.needsCheckpoint
+        ? erasing.finally(() => this.#checkpointForColdList())
+        : erasing;
     });
     this.#pass = pass.catch(() => {});
     return pass;
   }
 
-  /** Ends the running pass at its next step. The next process erases what is left. */
+  /** Cancels the running pass at its next step. The next process erases the remainder. */
   stop(): Promise<void> {
     this.#stop.abort(new LogClosedError("The store is closed."));
     return this.#pass;
@@ -135,7 +137,7 @@ export class Eraser {
     this.#stop.signal.throwIfAborted();
     const { checkpoints, cold, commit } = this.#options;
     if (commit.failure !== null) throw commit.failure;
-    // A sealed log becomes cold only without stale ranges.
+    // A sealed log can become cold only after its stale ranges are erased.
     this.#isNeeded ||= cold.hasSealed;
     if (!this.#isNeeded) return await checkpoints.finishRemovals();
     this.#isNeeded = false;
@@ -144,8 +146,8 @@ export class Eraser {
     const buffer = () => this.#store.disk.newBuffer(STEP_BYTES);
     this.#buffers = { zeroes: buffer(), read: buffer() };
     try {
-      // The rest is erased even if this fails: on a full disk that makes room for the checkpoints.
-      await this.#passJournal().finally(() => this.#eraseStale());
+      // Erase the other ranges even if the checkpoints fail, because on a full disk that frees space for them.
+      await this.#advanceCheckpoints().finally(() => this.#eraseStale());
       await checkpoints.finishRemovals();
       this.#isStuck = !this.#canPunch;
     } catch (error) {
@@ -156,15 +158,15 @@ export class Eraser {
     }
   }
 
-  /** An idle store writes no checkpoints by itself. Their failures are reported to the store's observers. */
-  async #helpCold(): Promise<void> {
+  /** Forces the checkpoint that the cold list needs, which an idle store never writes. Observers receive failures. */
+  async #checkpointForColdList(): Promise<void> {
     const { checkpoints, cold } = this.#options;
     if (this.#stop.signal.aborted || !cold.needsCheckpoint) return;
     await checkpoints.writeNow().catch(() => {});
   }
 
-  /** Moves both checkpoints behind the last deletion. A busy store has done that by itself. */
-  async #passJournal(): Promise<void> {
+  /** Advances both checkpoints past the last deletion. On a busy store, this has usually happened already. */
+  async #advanceCheckpoints(): Promise<void> {
     const { checkpoints } = this.#options, serial = this.#deletedAtSerial;
     while (checkpoints.olderSerial <= serial) {
       this.#stop.signal.throwIfAborted();
@@ -172,10 +174,10 @@ export class Eraser {
     }
   }
 
-  /** Erases what is stale now. What becomes stale later is left to the next pass, so a pass ends on a busy store, too. */
+  /** Erases the currently stale ranges. Later ones wait for the next pass, so a pass also finishes under load. */
   async #eraseStale(): Promise<void> {
     const { checkpoints, commit, journal } = this.#options, { files } = this.#store;
-    const passed = checkpoints.passedJournal, { hasLostSpace } = this.#options.cold;
+    const passed = checkpoints.obsoleteJournal, { hasLostSpace } = this.#options.cold;
     if (passed !== null) markStale({ ...passed.extent.range, length: passed.bytes });
     for (const file of files.all()) file.beginErasure();
     const isDone = () => [...files.all()].every(({ erasing }) => erasing.freeBytes === 0);
@@ -194,16 +196,16 @@ export class Eraser {
     }
     if (isDone()) return;
     throw new Error(
-      "Some deleted data is not erased yet: its space belongs to a log that is corrupt, or that is being changed.",
+      "Failed to erase some deleted data: its space belongs to a log that is corrupt or is being modified.",
     );
   }
 
-  /** Keeps some space in the first files, where the journal finds it: small commits to written blocks are faster. */
+  /** Punches excess free space. Retains some in the first files for the journal, because overwrites commit faster. */
   async #punchSurplus(): Promise<void> {
     const { files, limits } = this.#store;
     let keptBytes = 0;
     for (const file of [...files.withSpace()]) {
-      // After a restart, the store takes all free space of a sparse file for holes. Some of it is not.
+      // After a restart, all free space in a sparse file counts as holes, although some of it is still allocated.
       for (const range of [...file.holes.shared(file.erasing)]) {
         await this.#punch({ file, ...range }, file.holes);
       }
@@ -215,22 +217,22 @@ export class Eraser {
     }
   }
 
-  /** Punches the parts of a range that are still in `source`. Where that fails, they are free space afterwards. */
+  /** Punches the parts of a range that are still in `source`. Parts that cannot be punched become free space. */
   async #punch({ file, start, length }: ByteRange, source: FreeSpace): Promise<void> {
     const { checkpoints, commit } = this.#options, { clock, disk, files } = this.#store;
     for (let at = start; at < start + length;) {
       if (!this.#canPunch && source === file.free) return;
       const within = { from: at, to: start + length, bytesMax: PUNCH_BYTES_MAX };
-      // ⛔ The range is taken, so that no log gets it while the punch is in flight.
+      // ⛔ Remove the range from the allocator, so that no log receives it while the punch is in flight.
       const range = await commit.runBetweenCycles(() => files.takeUnits(file, source, within));
       if (range === null) return;
       const startMs = clock.nowMs();
-      const place = { file: file.disk!, fileOffset: range.start, length: range.length };
+      const location = { file: file.disk!, fileOffset: range.start, length: range.length };
       let isPunched = false;
       try {
-        isPunched = await disk.punchHole(place);
+        isPunched = await disk.punchHole(location);
       } finally {
-        // ⛔ Also after a failure: any part of it may be a hole.
+        // ⛔ Record the hole even after a failure, because any part of the range may have been punched.
         file.holes.add(range.start, range.start + range.length);
       }
       this.#canPunch &&= isPunched;
@@ -242,7 +244,7 @@ export class Eraser {
         checkpoints.deleteUnused();
       });
       if (this.#unsyncedFiles.add(file).size >= UNSYNCED_FILES_MAX) await this.#sync();
-      // Writes get the file for at least half of the time.
+      // Leave the file available to writes for at least half of the time.
       await this.#pause(Math.max(PAUSE_MS, clock.nowMs() - startMs));
     }
   }
@@ -269,22 +271,22 @@ export class Eraser {
     }
   }
 
-  /** The parts of an extent that neither a read nor a recovery needs. */
+  /** Returns the parts of an extent that neither reads nor recovery need. */
   #unusedIn(log: LogState, extent: Extent): FreeSpace {
     const unused = new FreeSpace(0);
-    // ⛔ Behind a corrupt frame, `usedBytes` may not count frames that can be salvaged.
+    // ⛔ After a corrupt frame, `usedBytes` may exclude frames that can still be salvaged.
     if (!this.#isSettled(log, extent) || log.damaged.length > 0) return unused;
     const { start, length } = extent.range;
     unused.add(start + extent.usedBytes, start + length);
-    const passed = this.#options.checkpoints.passedJournal;
+    const passed = this.#options.checkpoints.obsoleteJournal;
     if (passed?.extent === extent) unused.add(start, start + passed.bytes);
     return unused;
   }
 
-  /** Whether the log still has the extent, and the disk agrees on where its frames end. */
+  /** Returns whether the log still owns the extent, and no truncation of it is waiting to become durable. */
   #isSettled(log: LogState, extent: Extent): boolean {
     if (log === this.#options.journal.log) return log.extents.includes(extent);
-    return !log.isClosed && !extent.isGone && !this.#truncatedLogs.has(log);
+    return !log.isClosed && !extent.isFreed && !this.#truncatedLogs.has(log);
   }
 
   /** Writes zeroes to the parts of a range that are in `unused()` at the time of each write. */
@@ -306,7 +308,7 @@ export class Eraser {
     }
   }
 
-  /** After a restart all free space is stale, and most of it was never written or is erased already. */
+  /** Returns whether a range is already zero. After a restart all free space is stale, but most of it is zero. */
   async #isZero({ file, start, length }: ByteRange): Promise<boolean> {
     const { read: buffer } = this.#buffers!;
     const read = { file: file.disk!, fileOffset: start, buffer, bufferOffset: 0, length, got: 0 };
@@ -319,7 +321,7 @@ export class Eraser {
     return areZeroes(buffer, read.got);
   }
 
-  /** Call it between cycles. */
+  /** Writes zeroes to a range. Must be called between cycles. */
   async #write({ file, start, length }: ByteRange): Promise<void> {
     const { commit, journal } = this.#options;
     const { zeroes: buffer } = this.#buffers!;
@@ -329,7 +331,7 @@ export class Eraser {
       const write = { file: file.disk!, fileOffset: start, buffer, bufferOffset: 0, length };
       await this.#store.disk.write([write]);
     } catch (error) {
-      // ⛔ As for any other write: the system may have lost other pages of the file, too.
+      // ⛔ Fail the store as for any other write, because the kernel may also have lost other pages of the file.
       if (error instanceof DiskError && !isNoSpace(error)) commit.fail(error);
       throw error;
     } finally {
@@ -358,7 +360,7 @@ function markStale({ file, start, length }: ByteRange): void {
   file.stale.add(start, start + length);
 }
 
-/** Compares whole words. The buffer begins at a multiple of 4 bytes. */
+/** Compares 32-bit words. The buffer must be 4-byte aligned. */
 function areZeroes(buffer: Uint8Array, length: number): boolean {
   const words = new Uint32Array(buffer.buffer, buffer.byteOffset, length >>> 2);
   for (let at = 0; at < words.length; at++) if (words[at] !== 0) return false;

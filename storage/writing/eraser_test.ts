@@ -22,7 +22,7 @@ import type { LogState } from "./log_state.ts";
 
 const KIB = 1024;
 const SECRET = "secret";
-/** No checkpoint is due by itself. */
+/** With these limits, no checkpoint is triggered automatically. */
 const LIMITS: StorageLimits = {
   ...TINY_LIMITS,
   fileBytesMin: 256 * KIB,
@@ -32,13 +32,13 @@ const LIMITS: StorageLimits = {
   checkpointEveryJournalBytesMin: 2 ** 30,
   checkpointEveryJournalBytes: 2 ** 30,
 };
-/** A shorter append goes to the journal, a longer one to its log's extents. */
+/** Append sizes: the smaller one goes to the journal, and the larger one to its log's extents. */
 const [SHORT, LONG] = [60, 3000];
 
 const recordOf = (text: string, length: number) =>
   new TextEncoder().encode(text.repeat(length).slice(0, length));
 
-/** A store on a simulated drive, and the number of records that each log must have. */
+/** A store on a simulated drive, and the expected number of records in each log. */
 class Bench {
   readonly clock = new SimClock();
   readonly drive = new SimDrive({
@@ -56,7 +56,7 @@ class Bench {
     return bench;
   }
 
-  /** The power fails first, and all unsynced writes are lost. */
+  /** Simulates a power loss that drops all unsynced writes, and reopens the store. */
   async open(wrap = (disk: Disk, _: Bench) => disk): Promise<void> {
     this.drive.crash("lost");
     const random = new SeededRandom(++this.#starts), disk = wrap(this.drive.mount(), this);
@@ -71,7 +71,7 @@ class Bench {
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
   }
 
-  /** Appends to the logs in turn, so that their extents alternate. */
+  /** Appends to the logs round-robin, so that their extents are interleaved. */
   async write(lengths: Record<string, number>, times: number): Promise<void> {
     for (; times > 0; times--) {
       for (const [name, length] of Object.entries(lengths)) {
@@ -93,7 +93,7 @@ class Bench {
     return this.drive.names().some((name) => Buffer.from(this.drive.copyFile(name)).includes(text));
   }
 
-  /** After a power loss no file has the secret, and all other logs are whole. */
+  /** Checks that after a power loss no file contains the secret, and all other logs are intact. */
   async mustBeErased(): Promise<void> {
     await this.open();
     assert.ok(!this.has(SECRET), "a file has the secret");
@@ -117,7 +117,7 @@ class Bench {
     }
   }
 
-  /** A store whose files are mostly free, but all still in use. */
+  /** Creates a store whose files are mostly free, but none is empty. */
   async fillAndDelete(): Promise<void> {
     await this.write({ [SECRET]: 12_000, kept: 2100 }, 60);
     assert.ok(this.has(SECRET));
@@ -134,13 +134,13 @@ for (const canPunch of [true, false]) {
     await bench.write({ [SECRET]: SHORT, kept: SHORT }, 5);
     await bench.delete(SECRET);
     await bench.erase();
-    // The journal writes its last block again.
+    // The journal rewrites its last block.
     await bench.write({ kept: SHORT }, 1);
     await bench.mustBeErased();
   });
 }
 
-Deno.test("LogStore.erase() removes what is left in the rest of a reused extent, also after restarts", async () => {
+Deno.test("LogStore.erase() removes stale data at the end of a reused extent, even after restarts", async () => {
   for (const restarts of [0, 1, 2]) {
     const bench = await Bench.start();
     await bench.fillAndDelete();
@@ -151,7 +151,7 @@ Deno.test("LogStore.erase() removes what is left in the rest of a reused extent,
   }
 });
 
-Deno.test("LogStore.erase() removes a tail that was cut", async () => {
+Deno.test("LogStore.erase() removes a truncated tail", async () => {
   const bench = await Bench.start();
   await bench.write({ kept: LONG }, 2);
   const log = bench.store.get("kept")!;
@@ -164,9 +164,9 @@ Deno.test("LogStore.erase() removes a tail that was cut", async () => {
   await bench.mustBeErased();
 });
 
-Deno.test("LogStore.erase() keeps a tail whose cut is not durable yet", async () => {
+Deno.test("LogStore.erase() retains a tail whose truncation is not durable yet", async () => {
   const bench = await Bench.start(), { clock } = bench;
-  /** The next call that matches waits until the test lets it go on. */
+  /** Blocks the next matching call until the test releases it. */
   let matches = (_read: DiskRead | null) => false;
   const held: (() => void)[] = [];
   const maybeHold = (read: DiskRead | null) => {
@@ -201,14 +201,14 @@ Deno.test("LogStore.erase() keeps a tail whose cut is not durable yet", async ()
   }
   assert.equal(bench.store.get("kept")!.endPosition, 3, "the log is cut in memory");
   resumeCommit();
-  // The power fails before the cut is written, and all earlier writes have reached the disk.
+  // The power fails before the truncation is written, but after all earlier writes have reached the disk.
   await holdNext((read) => read === null);
   bench.drive.crash("kept");
   await bench.open();
   await bench.mustBeWhole();
 });
 
-Deno.test("LogStore.erase() keeps the journal that the older checkpoint needs", async () => {
+Deno.test("LogStore.erase() retains the journal that the older checkpoint needs", async () => {
   for (const corrupt of CHECKPOINT_NAMES) {
     const bench = await Bench.start();
     await bench.write({ [SECRET]: SHORT, kept: SHORT }, 5);
@@ -224,7 +224,7 @@ Deno.test("LogStore.erase() keeps the journal that the older checkpoint needs", 
   }
 });
 
-Deno.test("LogStore.erase() loses nothing that is appended meanwhile, with slow punches and reads", async () => {
+Deno.test("LogStore.erase() loses no concurrent appends, even with slow punches and reads", async () => {
   for (const canPunch of [true, false]) {
     const bench = await Bench.start((disk, { clock }) =>
       withMethods(disk, {
@@ -259,7 +259,7 @@ Deno.test("LogStore.erase() returns the space of a deleted log, although others 
   }
 });
 
-Deno.test("LogStore reports the space that a file system without holes doesn't take back", async () => {
+Deno.test("LogStore reports the space that a file system without hole support cannot reclaim", async () => {
   const bench = await Bench.start();
   bench.drive.canPunch = false;
   await bench.fillAndDelete();
@@ -269,14 +269,14 @@ Deno.test("LogStore reports the space that a file system without holes doesn't t
   assert.ok(bench.store.stats.fileBytes > bench.drive.usedBytes - 64 * KIB);
 });
 
-Deno.test("LogStore allocates a hole before it uses it again, also after a restart", async () => {
+Deno.test("LogStore allocates a hole before reusing it, even after a restart", async () => {
   for (const isRestarted of [false, true]) {
     const bench = await Bench.start();
     await bench.fillAndDelete();
     await bench.erase();
     if (isRestarted) await bench.open();
     const { files } = bench.store.stats;
-    // Somebody else has taken the room. The simulated disk refuses a write to a hole as a bug.
+    // Another process has used the space. The simulated disk treats a write to a hole as a bug.
     bench.drive.capacityBytes = bench.drive.usedBytes + 2 * KIB;
     await assert.rejects(bench.write({ other: 12_000 }, 60), DiskFullError);
     bench.drive.capacityBytes = Infinity;
@@ -286,7 +286,7 @@ Deno.test("LogStore allocates a hole before it uses it again, also after a resta
   }
 });
 
-Deno.test("LogStore.erase() makes room on a disk that has none for a checkpoint, and fails until it is done", async () => {
+Deno.test("LogStore.erase() frees space on a disk too full for a checkpoint, and fails until it is done", async () => {
   const bench = await Bench.start();
   await bench.write({ [SECRET]: SHORT }, 1);
   await bench.fillAndDelete();
@@ -307,7 +307,7 @@ Deno.test("LogStore.erase() deletes an empty file whose deletion has failed", as
   await bench.mustBeErased();
 });
 
-Deno.test("LogStore.erase() doesn't touch the disk if nothing was deleted", async () => {
+Deno.test("LogStore.erase() does no I/O if nothing was deleted", async () => {
   const bench = await Bench.start();
   await bench.fillAndDelete();
   await bench.erase();
@@ -317,7 +317,7 @@ Deno.test("LogStore.erase() doesn't touch the disk if nothing was deleted", asyn
   assert.equal(bench.clock.nowMs(), nowMs);
 });
 
-/** Why the temporary directory's file system can't punch holes; `null`: it can. */
+/** The reason why the temporary directory's file system cannot punch holes, or `null` if it can. */
 async function whyNoHoles(): Promise<string | null> {
   const directory = await Deno.makeTempDir({ prefix: "walrus_holes_" });
   const disk = await openDisk({ directory, disableUring: true, shimPath: "/nowhere/shim.so" });

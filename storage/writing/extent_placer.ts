@@ -1,5 +1,5 @@
 /**
- * Places all that a log has to write in its own extents: its journaled records, and new ones after them.
+ * Allocates frames in a log's own extents: first for its journaled records, then for its new records.
  *
  * @module
  */
@@ -15,76 +15,76 @@ import {
 import { emptyList } from "../common/mod.ts";
 import { ExtentSpaceNeeded, type FrameAllocator } from "./frame_allocator.ts";
 import type { LogState } from "./log_state.ts";
-import { NO_PIECES, type Piece, type PieceOwner, type Staging } from "./staging.ts";
+import { type FrameOwner, NO_STAGED_FRAMES, type StagedFrame, type Staging } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 import { WriteList } from "./write_list.ts";
 
-/** A log whose frames were placed in its own extents, and what is needed to undo that. */
+/** A log whose frames were allocated in its own extents, and the state needed to undo the allocation. */
 export interface ExtentPlacement {
   log: LogState;
   tail: Extent | undefined;
   sizeBytes: number;
-  /** The tail was empty and was removed. */
+  /** Whether the tail extent was empty and was removed. */
   wasPopped: boolean;
 }
 
-/** Places the frames of one commit, or of one slice of moving records. */
+/** Allocates extent frames and builds their writes. The commit cycle and the record mover each own one instance. */
 export class ExtentPlacer {
-  /** The writes of all that was placed. */
+  /** The writes for all allocated frames. */
   readonly list: WriteList = new WriteList();
   readonly placements: ExtentPlacement[] = [];
   readonly #store: StoreParts;
   readonly #allocator: FrameAllocator;
-  /** Why no file could be added since {@link begin}, and the least bytes it was needed for. */
-  #refusal: { bytes: number; error: unknown } | null = null;
+  /** The error of a failed file creation since {@link begin}, and the smallest request size that failed. */
+  #rejection: { bytes: number; error: unknown } | null = null;
 
   constructor(store: StoreParts, allocator: FrameAllocator) {
     this.#store = store;
     this.#allocator = allocator;
   }
 
-  /** Forgets what was placed before. */
+  /** Clears the previous placements. */
   begin(): void {
     this.list.clear();
     emptyList(this.placements);
-    this.#refusal = null;
+    this.#rejection = null;
   }
 
   /**
-   * Places a log's journaled records, and then its new pieces. Adds records of new extents to `records`. False if there
-   * is no room: then journaled records stay in the journal, and new ones follow them there.
+   * Allocates frames for a log's journaled records and then for its new data. Adds the catalog records of new extents
+   * to `records`. Returns false if there is no space; the log's old and new records then use the journal.
    *
-   * There is room nearly always. It returns a promise only if it must wait for another file.
+   * Returns a promise only in the rare case that it must wait for a new file.
    */
   tryPlace(
     log: LogState,
-    pieces: readonly Piece[],
+    stagedFrames: readonly StagedFrame[],
     { staging, records }: { staging: Staging; records: CatalogRecord[] },
   ): boolean | Promise<boolean> {
-    const all = this.#piecesFor(log, pieces, staging);
+    const all = this.#stagedFramesFor(log, stagedFrames, staging);
     const layOut = () => this.#layOut(log, all, records);
     const end = (isPlaced: boolean) => {
       if (log.hasJournaled) staging.recycle(all);
       return isPlaced;
     };
-    if (this.maybe(layOut)) return end(true);
-    return this.withRoom(layOut).then(
+    if (this.tryLayOut(layOut)) return end(true);
+    return this.layOutOrGrow(layOut).then(
       () => end(true),
       (error) => isNoSpace(error) ? end(false) : Promise.reject(error),
     );
   }
 
-  /** Undoes all placements. `isUntouched`: nothing of them is on disk, and nobody has taken their space. */
+  /** Undoes all placements. `isUntouched` means that none was written and that no freed space was reused. */
   undo({ isUntouched }: { isUntouched: boolean }): void {
-    // In reverse order, because each placement took space that the one before it had left.
+    // Undo in reverse order, because a placement may use space that the previous one freed.
     for (const { log, tail, sizeBytes } of this.placements.splice(0).reverse()) {
       if (isUntouched) this.#allocator.undo(log, { tail, sizeBytes });
-      else for (const extent of log.rollBack()) this.#store.files.give(extent.range);
+      else for (const extent of log.rollBack()) this.#store.files.release(extent.range);
     }
   }
 
-  /** False if the existing files have no room. */
-  maybe(layOut: () => void): boolean {
+  /** Runs `layOut`. Returns false if the existing files have no space. */
+  tryLayOut(layOut: () => void): boolean {
     try {
       layOut();
       return true;
@@ -94,31 +94,31 @@ export class ExtentPlacer {
     }
   }
 
-  /** Retries with another data file if the existing ones have no room. @throws {DiskError} */
-  async withRoom(layOut: () => void): Promise<void> {
+  /** Runs `layOut`, and adds a data file and retries if the existing files have no space. @throws {DiskError} */
+  async layOutOrGrow(layOut: () => void): Promise<void> {
     for (;;) {
       try {
         return layOut();
       } catch (error) {
         if (!(error instanceof ExtentSpaceNeeded)) throw error;
         const { bytes, bytesMin } = error;
-        // On a full disk, each of ten thousand logs would try it in vain, and appends would wait for all of them.
-        if (this.#refusal !== null && bytes >= this.#refusal.bytes) {
-          return this.#withLeastRoom(layOut, this.#refusal.error);
+        // Do not retry a failed creation. On a full disk, ten thousand logs would each try it and block all appends.
+        if (this.#rejection !== null && bytes >= this.#rejection.bytes) {
+          return this.#layOutSmallest(layOut, this.#rejection.error);
         }
         try {
           await this.#store.files.grow(bytes, { lengthMin: bytesMin });
         } catch (failure) {
           if (!isNoSpace(failure)) throw failure;
-          this.#refusal = { bytes, error: failure };
-          return this.#withLeastRoom(layOut, failure);
+          this.#rejection = { bytes, error: failure };
+          return this.#layOutSmallest(layOut, failure);
         }
       }
     }
   }
 
-  /** The disk is full, but the files may still have a large enough gap. */
-  #withLeastRoom(layOut: () => void, failure: unknown): void {
+  /** Retries with minimum-size extents. Even on a full disk, the files may have a large enough gap. */
+  #layOutSmallest(layOut: () => void, failure: unknown): void {
     this.#allocator.acceptsSmallest = true;
     try {
       layOut();
@@ -130,22 +130,22 @@ export class ExtentPlacer {
   }
 
   /**
-   * Places all pieces of a log, or none. Adds records of new extents to `records`.
+   * Allocates frames for all of a log's data, or for none. Adds the catalog records of new extents to `records`.
    *
-   * @throws {ExtentSpaceNeeded} if the files have no room. Nothing of the log was laid out then.
+   * @throws {ExtentSpaceNeeded} if the files have no space. The log is then unchanged.
    */
-  #layOut(log: LogState, pieces: readonly Piece[], records: CatalogRecord[]): void {
+  #layOut(log: LogState, stagedFrames: readonly StagedFrame[], records: CatalogRecord[]): void {
     const { tail } = log;
     const sizeBytes = tail?.sizeBytes ?? 0;
     const needs: CatalogRecord[] = [];
-    const placed: { extent: Extent; piece: Piece; place: number }[] = [];
+    const placed: { extent: Extent; staged: StagedFrame; location: number }[] = [];
     let rest = 0;
-    for (const piece of pieces) rest += frameBytes(piece.bodyBytes);
+    for (const staged of stagedFrames) rest += frameBytes(staged.bodyBytes);
     try {
-      for (const piece of pieces) {
-        const bytes = frameBytes(piece.bodyBytes);
+      for (const staged of stagedFrames) {
+        const bytes = frameBytes(staged.bodyBytes);
         const extent = this.#extentFor(log, { bytes, rest, records: needs });
-        placed.push({ extent, piece, place: this.#allocator.seal(log, extent, piece) });
+        placed.push({ extent, staged, location: this.#allocator.seal(log, extent, staged) });
         rest -= bytes;
       }
     } catch (error) {
@@ -153,18 +153,18 @@ export class ExtentPlacer {
       throw error;
     }
     for (const record of needs) records.push(record);
-    for (const { extent, piece, place } of placed) {
+    for (const { extent, staged, location } of placed) {
       this.list.add(extent.file, {
-        fileOffset: extent.start + place,
-        buffer: piece.chunk.bytes,
-        bufferOffset: piece.start,
-        length: frameBytes(piece.bodyBytes),
-        // The next small frame will continue in the middle of this block.
-        throughCache: piece.ownsBlock,
+        fileOffset: extent.start + location,
+        buffer: staged.chunk.bytes,
+        bufferOffset: staged.start,
+        length: frameBytes(staged.bodyBytes),
+        // Use the page cache, because the next small frame continues in the middle of this block.
+        throughCache: staged.ownsBlock,
       });
     }
-    this.#terminate(log.tail!, pieces.at(-1)!);
-    this.placements.push({ log, tail, sizeBytes, wasPopped: tail?.isGone ?? false });
+    this.#terminate(log.tail!, stagedFrames.at(-1)!);
+    this.placements.push({ log, tail, sizeBytes, wasPopped: tail?.isFreed ?? false });
   }
 
   #extentFor(
@@ -189,54 +189,60 @@ export class ExtentPlacer {
     return extent;
   }
 
-  /** Writes zeroes after the last frame. They mark the end where older bytes may follow. */
-  #terminate(extent: Extent, piece: Piece): void {
-    const end = piece.start + frameBytes(piece.bodyBytes);
-    // Up to the block's end if the buffer has room, so that the next log's frames may be part of the same write.
-    const room = piece.ownsBlock ? alignExtent(end + TERMINATOR_BYTES) - end : TERMINATOR_BYTES;
-    const length = Math.min(room, extent.sizeBytes - extent.laidOutBytes);
-    piece.chunk.bytes.fill(0, end, end + length);
+  /** Appends zeroes after the last frame. They mark the end of the log, because stale bytes may follow. */
+  #terminate(extent: Extent, staged: StagedFrame): void {
+    const end = staged.start + frameBytes(staged.bodyBytes);
+    // Pad to the block boundary if the buffer allows, so that the next log's frames can share the same write.
+    const paddingBytes = staged.ownsBlock
+      ? alignExtent(end + TERMINATOR_BYTES) - end
+      : TERMINATOR_BYTES;
+    const length = Math.min(paddingBytes, extent.sizeBytes - extent.laidOutBytes);
+    staged.chunk.bytes.fill(0, end, end + length);
     const write = this.list.writes.at(-1)!;
-    assert(write.bufferOffset + write.length === end, "the last write is the last frame's");
+    assert(write.bufferOffset + write.length === end, "the last write ends at the last frame");
     write.length += length;
   }
 
-  /** The log's journaled records, if any, followed by its new pieces. */
-  #piecesFor(log: LogState, pieces: readonly Piece[], staging: Staging): readonly Piece[] {
+  /** Returns the log's journaled records, if any, followed by its new data. */
+  #stagedFramesFor(
+    log: LogState,
+    stagedFrames: readonly StagedFrame[],
+    staging: Staging,
+  ): readonly StagedFrame[] {
     if (!log.hasJournaled) {
-      if (pieces.length === 1) return pieces;
-      const owner: PieceOwner = { pieces: [...pieces], blockOffset: -1 };
+      if (stagedFrames.length === 1) return stagedFrames;
+      const owner: FrameOwner = { stagedFrames: [...stagedFrames], blockOffset: -1 };
       staging.gather(owner);
-      return owner.pieces;
+      return owner.stagedFrames;
     }
-    const owner: PieceOwner = { pieces: NO_PIECES, blockOffset: -1 };
-    staging.startBlock(this.#leadOf(log, pieces));
+    const owner: FrameOwner = { stagedFrames: NO_STAGED_FRAMES, blockOffset: -1 };
+    staging.startBlock(this.#leadOf(log, stagedFrames));
     const frames = this.#store.journaled.framesOf(log);
     while (frames.next()) staging.addBuffered(owner, frames);
-    for (const piece of pieces) {
-      const { chunk, count, entryCount, payloadBytes, isContinued } = piece;
+    for (const staged of stagedFrames) {
+      const { chunk, count, entryCount, payloadBytes, isContinued } = staged;
       if (isContinued) {
-        const bytes = chunk.bytes.subarray(piece.bodyStart, piece.end);
+        const bytes = chunk.bytes.subarray(staged.bodyStart, staged.end);
         staging.addPart(owner, { bytes, count, entryCount, payloadBytes, isContinued });
-      } else staging.addBuffered(owner, piece);
+      } else staging.addBuffered(owner, staged);
     }
     staging.endBlock();
-    return owner.pieces;
+    return owner.stagedFrames;
   }
 
-  /** The place within a disk block at which the log will continue, unless it needs a new extent. */
-  #leadOf(log: LogState, pieces: readonly Piece[]): number {
+  /** Returns the offset within a disk block at which the log continues, or 0 if it needs a new extent. */
+  #leadOf(log: LogState, stagedFrames: readonly StagedFrame[]): number {
     const { tail } = log;
     if (tail === undefined || tail.journalEpoch !== this.#store.epoch.number) return 0;
     let bytes = log.journaledOnlyBytes;
-    for (const piece of pieces) bytes += piece.bodyBytes;
+    for (const staged of stagedFrames) bytes += staged.bodyBytes;
     return tail.laidOutBytes + frameBytes(bytes) <= tail.sizeBytes
       ? tail.laidOutBytes % DIRECT_BLOCK_BYTES
       : 0;
   }
 }
 
-/** Whether a disk operation found no room. Not so for a sync: one that fails with "no space" has lost data. */
+/** Returns whether an operation ran out of space. Excludes syncs, because a sync that fails this way has lost data. */
 export function isNoSpace(error: unknown): boolean {
   return error instanceof DiskError && error.code === "NoSpace" && error.op !== "sync";
 }

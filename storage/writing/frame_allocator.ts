@@ -1,5 +1,5 @@
 /**
- * Gives frames their places: at the end of their log's last extent, or in a new one. Does no I/O.
+ * Allocates frames at the end of a log's last extent, or in a new extent. Does no I/O.
  *
  * @module
  */
@@ -25,38 +25,38 @@ import type { LogState } from "./log_state.ts";
 import type { Chunk } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** Thrown when no data file has room. The log wants an extent of `bytes`, and accepts one of `bytesMin`. */
+/** Thrown when no data file has space. `bytes` is the preferred extent size, and `bytesMin` is the minimum. */
 export class ExtentSpaceNeeded {
   constructor(readonly bytes: number, readonly bytesMin: number) {}
 }
 
-/** What an extent is needed for. */
+/** The requirements for a new extent. */
 interface ExtentRequest {
   /** The smallest usable size. */
   bytesMin: number;
-  /** Bytes that would be used at once. */
+  /** Bytes that are waiting to be written to it. */
   remainingBytes: number;
   /** Bytes of frames in the log's last extent. */
   tailBytes: number;
-  /** The point of the log at which the new extent begins. */
+  /** The log point at which the new extent starts. */
   first: LogPoint;
 }
 
-/** The record of a new extent. */
+/** The catalog record of a new extent. */
 type ExtentRecord = Extract<CatalogRecord, { kind: "extent" }>;
 
-/** A frame's body in a buffer, with room for the header before it. */
+/** A frame body in a buffer, with headroom for the frame header. */
 interface FrameBody extends RecordCounts {
   chunk: Chunk;
-  /** Where the room for the header begins. */
+  /** Buffer offset of the headroom. */
   start: number;
   bodyBytes: number;
   isContinued: boolean;
 }
 
-/** The allocator of one store. */
+/** Allocates extents and writes frame headers for one store. Called by the extent placers and the journal. */
 export class FrameAllocator {
-  /** The disk is full: any extent of at least `bytesMin` will do. */
+  /** Whether to accept any extent of at least `bytesMin`. Set when the disk is full. */
   acceptsSmallest = false;
   readonly #store: StoreParts;
   readonly #header = new FrameHeader();
@@ -66,9 +66,9 @@ export class FrameAllocator {
   }
 
   /**
-   * Adds an extent to the log and cuts the previous one to its used size.
+   * Adds an extent to the log, and shrinks the previous extent to its used size.
    *
-   * @throws {ExtentSpaceNeeded} if the files have no room. Nothing has changed then.
+   * @throws {ExtentSpaceNeeded} if the files have no space. Nothing is changed in that case.
    */
   add(log: LogState, need: ExtentRequest): { extent: Extent; record: ExtentRecord } {
     const { epoch, mark } = this.#store;
@@ -76,7 +76,7 @@ export class FrameAllocator {
     const keptBytes = tail === undefined || need.tailBytes === 0
       ? 0
       : Math.min(tail.sizeBytes, alignExtent(need.tailBytes + TERMINATOR_BYTES));
-    if (tail !== undefined && keptBytes === 0) mark.keep(log);
+    if (tail !== undefined && keptBytes === 0) mark.preserve(log);
     const { range, isFresh } = this.#findRange(log, need, keptBytes);
     const extent = emptyExtent(range, epoch, { first: need.first, isFresh });
     extent.isNew = true;
@@ -94,24 +94,24 @@ export class FrameAllocator {
     };
     if (tail !== undefined) {
       tail.sizeBytes = keptBytes;
-      if (keptBytes === 0) log.extents.pop()!.isGone = true;
+      if (keptBytes === 0) log.extents.pop()!.isFreed = true;
     }
     log.addExtent(extent);
     return { extent, record };
   }
 
-  /** Undoes {@link add} for a log whose frames will not be written. Nobody may have taken the space meanwhile. */
+  /** Undoes {@link add} for a log whose frames will not be written. The freed space must not have been reused. */
   undo(log: LogState, { tail, sizeBytes }: { tail: Extent | undefined; sizeBytes: number }): void {
-    for (const extent of log.rollBack()) this.#store.files.give(extent.range);
+    for (const extent of log.rollBack()) this.#store.files.release(extent.range);
     if (tail === undefined) return;
     tail.sizeBytes = sizeBytes;
     this.#store.files.claim(tail.range);
-    if (!tail.isGone) return;
-    tail.isGone = false;
+    if (!tail.isFreed) return;
+    tail.isFreed = false;
     log.extents.push(tail);
   }
 
-  /** The unused rest of an older epoch's extent if it is large enough, otherwise new space. */
+  /** Reuses the remainder of an older epoch's extent if it is large enough, and otherwise allocates new space. */
   #findRange(
     log: LogState,
     { bytesMin, remainingBytes }: ExtentRequest,
@@ -127,7 +127,7 @@ export class FrameAllocator {
     const isUsable = spare !== null && spare.length >= bytesMin && spare.file.disk !== null &&
       spare.start + spare.length <= spare.file.sizeBytes && !tail!.isNew;
     if (isUsable) return { range: spare, isFresh: false };
-    if (spare !== null) this.#store.files.give(spare);
+    if (spare !== null) this.#store.files.release(spare);
     const { extentBytesMin, extentBytesMax } = this.#store.limits;
     const useful = Math.max(extentBytesMin, log.allocatedBytes, remainingBytes + TERMINATOR_BYTES);
     const wanted = Math.max(alignExtent(bytesMin), Math.min(extentBytesMax, alignExtent(useful)));
@@ -142,8 +142,8 @@ export class FrameAllocator {
   }
 
   /**
-   * Small writes to new space need zeroes first: see zero_ahead.ts. So the journal uses its old space again, and logs
-   * leave it there while there is other space. Only large ones: many small logs need all the space.
+   * Small writes to never-written space must zero-fill it first (zero_ahead.ts). The journal therefore prefers written
+   * space, and maximum-size extents prefer unwritten space. Smaller extents use any space, to avoid wasting it.
    */
   #takePreferred(log: LogState, wanted: number): ByteRange | null {
     if (log.id === CATALOG_LOG_ID) return this.#store.files.takeOnly("written", wanted);
@@ -151,7 +151,7 @@ export class FrameAllocator {
     return this.#store.files.takeOnly("unwritten", wanted);
   }
 
-  /** Accepts a smaller extent than wanted at the end of a file, or if nothing else is left. */
+  /** Allocates `wanted` bytes, or a smaller extent if only that fits, for example at the end of a file. */
   #take(wanted: number, least: number): ByteRange | null {
     const floor = this.acceptsSmallest ? least : this.#floorOf(wanted, least);
     for (let length = wanted; length > floor; length = alignExtent(length / 2)) {
@@ -162,13 +162,13 @@ export class FrameAllocator {
     return this.#store.files.take(floor);
   }
 
-  /** The shortest extent that a log accepts while the disk isn't full. */
+  /** Returns the minimum extent size that a log accepts unless the disk is full. */
   #floorOf(wanted: number, least: number): number {
     const { extentBytesMin } = this.#store.limits;
     return Math.max(least, extentBytesMin, alignExtent(wanted / EXTENT_SHRINK_MAX));
   }
 
-  /** Makes the body the log's next frame, at the end of the laid out part of the extent. Returns its place. */
+  /** Allocates the log's next frame in the extent, and writes its header. Returns its location in the extent. */
   seal(log: LogState, extent: Extent, body: FrameBody): number {
     const header = this.#header;
     const { indexes, key, limits } = this.#store;
@@ -188,24 +188,24 @@ export class FrameAllocator {
     const bytes = frameBytes(body.bodyBytes);
     const bodyEnd = body.start + FRAME_HEADER_BYTES + body.bodyBytes;
     body.chunk.bytes.fill(0, bodyEnd, body.start + bytes);
-    const place = extent.laidOutBytes;
-    // Later `null` means that it was dropped.
-    if (place === 0) extent.index = FrameIndex.NO_POINTS;
+    const location = extent.laidOutBytes;
+    // From here on, a `null` index means that the index was evicted.
+    if (location === 0) extent.index = FrameIndex.NO_POINTS;
     if (
-      extent.index !== null && place - extent.index.lastFrameLocation >= limits.indexStrideBytes
+      extent.index !== null && location - extent.index.lastFrameLocation >= limits.indexStrideBytes
     ) {
       if (extent.index === FrameIndex.NO_POINTS) extent.index = new FrameIndex();
-      extent.index.add(laidOut, place);
+      extent.index.add(laidOut, location);
       indexes.markUsed(extent);
     }
     if (body.count > body.entryCount) extent.laidOutControl = laidOut.position;
     extent.laidOutBytes += bytes;
     log.layOut(body);
-    return place;
+    return location;
   }
 }
 
-/** The next extent of this epoch, which begins at `first`. `isFresh`: nothing was written there. */
+/** Creates the epoch's next extent, starting at `first`. `isFresh` means that its space has never been written. */
 export function emptyExtent(
   range: ByteRange,
   epoch: JournalEpoch,

@@ -6,7 +6,7 @@ import { newDrive, open } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const ENTRY = batchOf(new Uint8Array(100));
-/** The longest wait for a sync that is due. Not a measured time. */
+/** Timeout for a sync that is due. It is an upper bound, not a measurement. */
 const PATIENCE_MS = 10_000;
 
 const NEVER_BYTES = 2 ** 30;
@@ -30,7 +30,7 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-Deno.test("A store frees space only once when a full disk refused the record of it", async () => {
+Deno.test("A store frees space only once if a full disk rejected the catalog record", async () => {
   for (const how of ["delete", "trim"] as const) {
     const drive = newDrive();
     const first = await open(drive);
@@ -42,7 +42,7 @@ Deno.test("A store frees space only once when a full disk refused the record of 
     const freed = how === "delete" ? store.delete("old") : old.trimHead(old.endPosition);
     await freed.catch((error) => assert(error instanceof DiskFullError));
     drive.capacityBytes = Infinity;
-    // Space that was freed twice would now have two owners, and both write to it.
+    // Space that was freed twice would now have two owners that both write to it.
     for (let round = 0; round < 8; round++) {
       await store.get("keep")!.append(ENTRY);
       const big = store.get("big") ?? store.create("big");
@@ -60,8 +60,8 @@ Deno.test("A store frees space only once when a full disk refused the record of 
   }
 });
 
-Deno.test("LogStore.delete() resolves durably after a full disk refused it", async () => {
-  // The seed decides how much of a refused write is on disk.
+Deno.test("LogStore.delete() is durable when retried after a disk-full error", async () => {
+  // The seed determines how much of a failed write is on disk.
   for (let seed = 0; seed < 16; seed++) {
     const callers = seed < 12 ? 1 : 2;
     const drive = newDrive({ seed });
@@ -84,7 +84,7 @@ Deno.test("LogStore.delete() resolves durably after a full disk refused it", asy
   }
 });
 
-Deno.test("A refused append takes no space on a full disk", async () => {
+Deno.test("A rejected append uses no space on a full disk", async () => {
   const drive = newDrive();
   const store = await open(drive);
   await store.create("log").append(ENTRY);
@@ -103,11 +103,11 @@ Deno.test("A refused append takes no space on a full disk", async () => {
   await store.get("log")!.append(ENTRY);
 });
 
-Deno.test("Log.truncateTail() fails when a full disk has no room for the records that stay", async () => {
+Deno.test("Log.truncateTail() fails if a full disk has no space for the retained records", async () => {
   const drive = newDrive({ latencyMs: { min: 0, max: 1 } });
   const store = await open(drive, { limits: NO_CHECKPOINTS });
   const log = store.create("log");
-  // Its extent has no room left, so the small records stay in the journal.
+  // The log's extent is full, so the small records stay in the journal.
   await log.append(batchOf(new Uint8Array(3900)));
   for (let i = 0; i < 3; i++) await log.append(ENTRY);
   drive.capacityBytes = drive.usedBytes;
@@ -134,7 +134,7 @@ Deno.test("Log.truncateTail() fails when a full disk has no room for the records
   }
 });
 
-Deno.test("A log with durability ms is synced even if the cycle that should do it found no room", async () => {
+Deno.test("A log with durability ms is synced even if the sync's cycle ran out of space", async () => {
   for (let seed = 0; seed < 8; seed++) {
     const drive = newDrive({ seed, latencyMs: { min: 0, max: 2 } });
     const store = await open(drive, { limits: NO_CHECKPOINTS });
@@ -147,7 +147,7 @@ Deno.test("A log with durability ms is synced even if the cycle that should do i
     while (await appends(3000)) { /* until it is full */ }
     await none.sync().catch(() => {});
     if (!await timed.append(ENTRY).then(() => true, () => false)) continue;
-    // While the sync is due, no cycle finds room.
+    // Every cycle runs out of space while the sync is due.
     for (let i = 0; i < 10; i++) await Promise.race([appends(90_000), pause(5)]);
     for (let ms = 0; timed.durablePosition < timed.endPosition; ms += 20) {
       assert(ms < PATIENCE_MS, `seed ${seed}: acknowledged entries are never synced`);
@@ -158,7 +158,7 @@ Deno.test("A log with durability ms is synced even if the cycle that should do i
   }
 });
 
-Deno.test("LogStore.delete() ends when the store fails between two cycles", async () => {
+Deno.test("LogStore.delete() completes when the store fails between two cycles", async () => {
   let failed = 0;
   for (let after = 0; after < 30; after++) {
     const drive = newDrive({ latencyMs: { min: 0, max: 1 } });
@@ -185,7 +185,7 @@ Deno.test("LogStore.delete() ends when the store fails between two cycles", asyn
 });
 
 for (const systemError of ["EMFILE", "ENFILE"]) {
-  Deno.test(`A store accepts appends again after it could not open another file (${systemError})`, async () => {
+  Deno.test(`A store accepts appends again after it failed to open another file (${systemError})`, async () => {
     const drive = newDrive();
     const store = await open(drive);
     const log = store.create("log");
@@ -200,14 +200,14 @@ for (const systemError of ["EMFILE", "ENFILE"]) {
   });
 }
 
-Deno.test("LogStore.delete() makes room on a full disk after large appends to many logs", async () => {
+Deno.test("LogStore.delete() frees space on a full disk after large appends to many logs", async () => {
   const drive = newDrive();
   const store = await open(drive);
   const victim = store.create("victim");
   await victim.append(ENTRY);
   const logs = Array.from({ length: 10 }, (_, index) => store.create(`log ${index}`));
   const large = (bytes: number) => batchOf(new Uint8Array(TINY_LIMITS.extentWriteBytesMin + bytes));
-  // Each has room for another large append in its extent, but the journal has little.
+  // Each log's extent has space for another large append, but the journal is nearly full.
   for (const log of logs) for (let i = 0; i < 3; i++) await log.append(large(500));
   for (const log of logs) await log.append(ENTRY);
   drive.capacityBytes = drive.usedBytes;
@@ -222,10 +222,10 @@ Deno.test("LogStore.delete() makes room on a full disk after large appends to ma
   drive.kill();
 });
 
-/** More than a function call can take as arguments. */
+/** Exceeds the maximum number of function arguments. */
 const VERY_MANY = 150_000;
 
-Deno.test("A store keeps any number of new logs that a full disk could not record", async () => {
+Deno.test("A store retains any number of new logs whose creation records a full disk rejected", async () => {
   const limits = { ...DEFAULT_LIMITS, fileBytesMin: 64 * 1024 };
   const drive = newDrive();
   const store = await open(drive, { limits });

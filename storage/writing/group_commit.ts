@@ -1,6 +1,6 @@
 /**
- * The commit cycle. One cycle is in flight at a time: it writes the frames of all logs with one call to
- * the disk, syncs, and then acknowledges the appends. What arrives meanwhile goes to the next cycle.
+ * Group commit. One cycle is in flight at a time. It writes the frames of all logs in one disk call, syncs, and then
+ * acknowledges the appends. Appends that arrive in the meantime go to the next cycle.
  *
  * @module
  */
@@ -27,16 +27,16 @@ import type { StoreParts } from "./store_parts.ts";
 /** The next cycle syncs when a log has more unsynced records than this. */
 const UNSYNCED_RECORDS_MAX = 2 ** 30;
 
-/** A cycle that takes longer than one to two of these has stalled, milliseconds. */
+/** Interval of the stall check, in milliseconds. A stall is detected after one to two intervals. */
 const STALL_CHECK_MS = 1000;
-/** Up to so many waiting appends are acknowledged without an immediate, which costs some 4 µs. */
+/** Maximum number of waiters that are acknowledged without yielding to the event loop, which costs about 4 µs. */
 const FEW_WAITERS = 4;
-/** So many appends are acknowledged before the next cycle may start without the others. */
+/** Number of appends to acknowledge before checking whether the next cycle can start. */
 const ACKNOWLEDGEMENTS_PER_TURN = 256;
-/** A caller may await its append through so many promises and still append again in time for the next cycle. */
+/** Number of microtask turns to wait, so that a caller behind a promise chain can still append to the next cycle. */
 const MICROTASK_TURNS = 8;
 
-/** Runs the cycles of one store. */
+/** Runs the commit cycles of one store, and owns its failure state. The store submits all appends and syncs to it. */
 export class GroupCommit {
   readonly latency = new LatencyWindow();
   readonly counts = { appends: 0, records: 0, payloadBytes: 0, commits: 0, syncs: 0 };
@@ -44,10 +44,10 @@ export class GroupCommit {
   frameBytes = 0;
   /** Bytes of records written to the journal since the store was opened. */
   journalBytes = 0;
-  /** Bytes of records that moved beside the last cycle, and whether there was no room for others. */
+  /** Bytes moved to extents during the last cycle, and whether the move ran out of space. */
   movedBytes = 0;
   wasOutOfSpace = false;
-  /** The records that are in the journal and not in their logs' extents. */
+  /** The records that are in the journal but not yet in their logs' extents. */
   readonly journaled: JournaledRecords;
   failure: Error | null = null;
   readonly failed: Promise<Error>;
@@ -58,30 +58,30 @@ export class GroupCommit {
   readonly #checkpoints: CheckpointManager;
   /** The journal's own log. */
   readonly #journal: LogState;
-  /** The logs with `isUnsynced`. A set that grows to thousands at each checkpoint would leave megabytes of old garbage. */
+  /** The logs with `isUnsynced`. An array, because a regrown set would leave megabytes of garbage per checkpoint. */
   #unsynced: LogState[] = [];
   readonly #journalDirty: DataFile[] = [];
-  /** The files that the cycle in flight syncs, and when its commit began. */
+  /** The files that the in-flight cycle syncs, and the start time of its commit. */
   readonly #syncing: DataFile[] = [];
   #startMs = 0;
-  /** About so many bytes of busy logs may move beside the next cycle. */
+  /** Approximate bytes of busy logs to move during the next cycle. */
   #busyMoveBytes = 0;
-  /** Parts of the cycle in flight may be on disk. */
+  /** Whether any data of the in-flight cycle may have reached the disk. */
   #hasWritten = false;
   #onFailed!: (error: Error) => void;
   #filling: Cycle;
   readonly #spares: Cycle[] = [];
   #inFlight: Cycle | null = null;
-  /** Acknowledges the rest of the previous cycle, while the next one is in flight. */
+  /** Acknowledges the remainder of the previous cycle while the next one is in flight. */
   #acknowledging: Promise<void> | null = null;
   #isRunning = false;
   #needsRestart = false;
-  /** The next sync for logs with a durability of `<n>ms`, and when it is due. */
+  /** The timer and deadline of the next sync for logs with a durability of `<n>ms`. */
   #syncTimer: Timer | null = null;
   #syncAtMs = 0;
   /** See {@link LogStore.onStalled}. */
   onStalled: ((resumed: Promise<void>) => void) | null = null;
-  /** Notices that the disk doesn't finish a cycle. There is none while nothing is written. */
+  /** Detects a cycle that the disk does not complete. `null` while the store is idle. */
   #stallTimer: Timer | null = null;
   #cycles = 0;
   #drainWaiters: (() => void)[] = [];
@@ -89,7 +89,7 @@ export class GroupCommit {
   #cycleWaiters: (() => void)[] = [];
   /** See {@link runBetweenCycles}. `run` never rejects. */
   #between: { run: () => Promise<void>; reject: (error: Error) => void } | null = null;
-  /** The running {@link syncWritten}. It never rejects. */
+  /** The {@link syncWritten} call in progress. Never rejects. */
   #syncingWritten: Promise<void> | null = null;
 
   constructor(
@@ -110,7 +110,7 @@ export class GroupCommit {
     this.#journal = journal.log;
     this.#filling = new Cycle(store.pool);
     this.failed = new Promise((resolve) => this.#onFailed = resolve);
-    // The directory is gone: later writes would be synced, and missing at the next start. As bad as a failed sync.
+    // Losing the directory is as fatal as a failed sync. Later writes would succeed but be missing at the next start.
     store.disk.lost.then((error) => this.fail(error));
   }
 
@@ -125,7 +125,7 @@ export class GroupCommit {
     return this.failure === null && this.pendingBytes > this.#store.limits.pendingBytesMax;
   }
 
-  /** Accepts a batch with so many payload bytes. Who waits for it must be added to the same cycle at once. */
+  /** Accepts a batch. The caller must synchronously add its waiter to the same cycle. */
   append(log: LogState, batch: RecordBatch, payloadBytes: number): void {
     this.#filling.add(log, batch, payloadBytes);
     log.endPosition += batch.count;
@@ -138,12 +138,12 @@ export class GroupCommit {
     else this.#delay.recordAppend(this.#filling.pendingBytes);
   }
 
-  /** Makes the next cycle begin a new journal epoch first. */
+  /** Makes the next cycle start a new journal epoch before it writes. */
   restartLater(): void {
     this.#needsRestart = true;
   }
 
-  /** Starts a cycle, unless one is running that will be followed by the next. */
+  /** Starts the commit loop unless it is already running. */
   schedule(): void {
     if (this.#isRunning || this.failure !== null) return;
     this.#isRunning = true;
@@ -166,29 +166,29 @@ export class GroupCommit {
     return this.sync();
   }
 
-  /** Moves about so many bytes of journaled records to their logs' extents beside the next cycle, oldest first. */
+  /** Moves about `bytes` of journaled records to their logs' extents during the next cycle, oldest first. */
   moveSomeToExtents(bytes: number): void {
     this.#filling.moveBytes = Math.max(this.#filling.moveBytes, bytes);
     this.schedule();
   }
 
-  /** The same for the records of busy logs, but only if there is another reason for a cycle. */
+  /** Like {@link moveSomeToExtents}, but only for busy logs, and without triggering a cycle. */
   moveBusyLogs(bytes: number): void {
     this.#busyMoveBytes = bytes;
   }
 
   /**
-   * Runs `work` at the end of a cycle. No frame is laid out or in flight then, and the next cycle waits for it. Only one
-   * call may be in flight.
+   * Runs `work` at the end of a cycle, when no frame is allocated or in flight. The next cycle waits for it. Only one
+   * call may be pending at a time.
    *
-   * @throws {DiskFullError} if no journal epoch could begin. ⛔ Until one has, recovery may need what is on disk as it is.
+   * @throws {DiskFullError} if no journal epoch could start. ⛔ Until then, recovery may need the disk unmodified.
    */
   runBetweenCycles<T>(work: () => T | Promise<T>): Promise<T> {
     if (this.failure !== null) return Promise.reject(this.failure);
-    assert(this.#between === null, "one task waits for the end of a cycle");
+    assert(this.#between === null, "at most one task waits for the end of a cycle");
     return new Promise((resolve, reject) => {
       this.#between = { run: () => Promise.try(work).then(resolve, reject), reject };
-      this.#filling.done().catch(() => {}); // so there is a cycle, also on an idle store
+      this.#filling.done().catch(() => {}); // Forces a cycle even on an idle store.
       this.schedule();
     });
   }
@@ -197,22 +197,22 @@ export class GroupCommit {
     const { reject, run } = this.#between!;
     this.#between = null;
     if (cycle.isDurable && !this.#needsRestart) await run();
-    else reject(new DiskFullError("There is no room on disk for the journal. Make room first."));
+    else reject(new DiskFullError("The disk has no space for the journal. Free disk space."));
   }
 
-  /** Resolves when fewer bytes wait than the limit allows, in the order of the calls. */
+  /** Resolves when the pending bytes are within the limit. Callers resume in call order. */
   drained(): Promise<void> {
     if (!this.isBacklogged && this.#drainWaiters.length === 0) return Promise.resolve();
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
-  /** Resolves when no cycle is in flight and none waits. */
+  /** Resolves when no cycle is in flight or pending. */
   idle(): Promise<void> {
     if (!this.#isRunning) return Promise.resolve();
     return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
-  /** Resolves when the cycle in flight is done; at once if there is none. */
+  /** Resolves when the in-flight cycle completes, or immediately if there is none. */
   async inFlightDone(): Promise<void> {
     const cycle = this.#inFlight;
     while (cycle !== null && this.#inFlight === cycle) {
@@ -226,7 +226,7 @@ export class GroupCommit {
     this.#syncTimer = this.#stallTimer = null;
   }
 
-  /** Syncs files that were written without a sync. Call it only between cycles. */
+  /** Syncs all files with unsynced writes. Must be called between cycles. */
   async syncDirtyFiles(): Promise<void> {
     const dirty = [...this.#store.files.all()].filter((file) => file.isDirty);
     if (dirty.length > 0) {
@@ -234,14 +234,14 @@ export class GroupCommit {
       this.counts.syncs += dirty.length;
     }
     for (const file of dirty) file.isDirty = false;
-    this.#noteAllSynced();
+    this.#markAllSynced();
   }
 
   /**
-   * Syncs everything written so far while cycles run. ⛔ Calls run one after the other: they share a descriptor, and the
-   * system would report a lost write to only one of them.
+   * Syncs all data written so far, concurrently with cycles. ⛔ Calls are serialized, because they share a file
+   * descriptor and the kernel would report a lost write to only one of them.
    *
-   * @throws {DiskError} The store has failed then.
+   * @throws {DiskError} The error also fails the store.
    */
   syncWritten(): Promise<void> {
     if (this.#syncingWritten !== null) return this.#syncingWritten.then(() => this.syncWritten());
@@ -277,7 +277,7 @@ export class GroupCommit {
     this.#unsynced = this.#unsynced.filter(({ isUnsynced }) => isUnsynced);
   }
 
-  #noteAllSynced(): void {
+  #markAllSynced(): void {
     emptyList(this.#journalDirty);
     for (const log of this.#unsynced) {
       log.markSynced();
@@ -287,16 +287,16 @@ export class GroupCommit {
     this.#journal.markSynced();
   }
 
-  /** Refuses all later appends, and rejects those that wait. */
+  /** Fails the store, and rejects all pending and future appends. */
   fail(cause: unknown): void {
     if (this.failure !== null) return;
     this.failure = storeFailure(cause);
     this.stop();
-    this.#store.logger.log("error", "the store failed", { error: String(cause) });
+    this.#store.logger.log("error", "log store failed", { error: String(cause) });
     for (const cycle of [this.#inFlight, this.#filling]) {
       if (cycle === null || cycle.isDurable) continue;
       cycle.rejectAll(this.failure);
-      for (const log of cycle.dirty) log.takeBack();
+      for (const log of cycle.dirty) log.rollBackUnwritten();
     }
     this.#filling.close();
     this.#filling.clear();
@@ -307,7 +307,7 @@ export class GroupCommit {
   }
 
   async #run(): Promise<void> {
-    // Appends of the same turn of the event loop share the first cycle.
+    // Wait one microtask, so that appends from the same event loop turn share the first cycle.
     await undefined;
     try {
       while (this.#filling.hasWork && this.failure === null) {
@@ -346,9 +346,9 @@ export class GroupCommit {
       const committed = this.#commit(cycle);
       this.#maybeMove(cycle);
       if (committed !== undefined) await committed;
-      this.#noteCommitted(cycle);
+      this.#finishCommit(cycle);
     } catch (error) {
-      // At once: on a disk that fails, it may take long until the records have moved.
+      // Fail immediately, because the move in progress may take a long time on a failing disk.
       if (!isNoSpace(error)) this.fail(error);
       if (this.#mover.isMoving) await this.#finishMoving();
       await this.#handleFailure(cycle, error);
@@ -373,21 +373,22 @@ export class GroupCommit {
   }
 
   /**
-   * Resolves the appends of a cycle and lets their callers append again. When it resolves, the next cycle may start;
-   * `undefined`: at once. If few appends waited, their callers append again within the promises that are due now. If
-   * there were many, some callers need a round of I/O first. As soon as enough is gathered to keep the disk busy, the
-   * next cycle starts, and the rest is acknowledged meanwhile.
+   * Resolves a cycle's appends, and gives their callers time to append again. The next cycle may start when the result
+   * resolves, or immediately if it is `undefined`. With few waiters, it waits only for pending microtasks. With many,
+   * it waits one event loop turn, because some callers need I/O first. Once the next cycle is large enough to keep the
+   * disk busy, it starts, and the remaining appends are acknowledged concurrently.
    */
   #acknowledge(cycle: Cycle): Promise<void> | undefined {
-    // A lone caller has nobody to share the next cycle with.
-    const isLone = cycle.waiters === 1 && this.#acknowledging === null && !this.#filling.hasWork;
-    if (!isLone) return this.#acknowledgeAll(cycle);
+    // With a single caller, there is nothing to batch, so do not wait.
+    const isSingleCaller = cycle.waiters === 1 && this.#acknowledging === null &&
+      !this.#filling.hasWork;
+    if (!isSingleCaller) return this.#acknowledgeAll(cycle);
     if (!cycle.isAcknowledged) cycle.resolveSome(1);
     return undefined;
   }
 
   async #acknowledgeAll(cycle: Cycle): Promise<void> {
-    // In order: the previous cycle's appends come first.
+    // Preserve order by acknowledging the previous cycle's appends first.
     if (this.#acknowledging !== null) await this.#acknowledging;
     if (cycle.isAcknowledged) return;
     let isFull = this.#isFull;
@@ -406,14 +407,14 @@ export class GroupCommit {
 
   async #acknowledgeRest(cycle: Cycle): Promise<void> {
     do {
-      // Other promises run first, so that the next cycle starts.
+      // Yield to other microtasks, so that the next cycle can start.
       for (let turn = 0; turn < MICROTASK_TURNS; turn++) await undefined;
     } while (cycle.resolveSome(ACKNOWLEDGEMENTS_PER_TURN));
     this.#acknowledging = null;
     if (cycle !== this.#inFlight) this.#recycle(cycle);
   }
 
-  /** Whether the next cycle has enough to keep the disk busy. */
+  /** Whether the next cycle is large enough to keep the disk busy. */
   get #isFull(): boolean {
     const { pendingBytes, isAnySynced, dirty } = this.#filling;
     const { cycleBytesMin, syncedCycleBytesMin, cycleLogsMin } = this.#store.limits;
@@ -421,7 +422,7 @@ export class GroupCommit {
     return pendingBytes >= (isAnySynced ? syncedCycleBytesMin : cycleBytesMin);
   }
 
-  /** Starts to move records beside the cycle. */
+  /** Starts moving journaled records concurrently with the cycle. */
   #maybeMove({ moveBytes }: Cycle): void {
     const { logs, busyLogs } = this.journaled;
     const next = this.#filling;
@@ -433,14 +434,14 @@ export class GroupCommit {
     }
   }
 
-  /** Waits for the records that move beside the cycle. From then on they are in their logs' extents, not synced. */
+  /** Waits for the concurrent move. Afterwards, its records are in their logs' extents but not yet synced there. */
   async #finishMoving(): Promise<void> {
     try {
       const logs = (await this.#mover.finish()).map(({ log }) => log);
       for (const log of logs) {
         log.moveToExtents(false);
         this.journaled.dropBefore(log, log.extentsWritten.position);
-        this.#noteUnsynced(log);
+        this.#markUnsynced(log);
       }
       this.frameBytes += this.#mover.writtenBytes;
       this.movedBytes = this.#mover.movedBytes;
@@ -458,7 +459,7 @@ export class GroupCommit {
     if (!this.isBacklogged) this.#wake(this.#drainWaiters);
   }
 
-  /** Writes and syncs what is laid out, if anything. */
+  /** Writes the allocated frames and syncs as required. Returns `undefined` if no I/O is needed. */
   #commit(cycle: Cycle): Promise<void> | undefined {
     const { writes, touched } = this.#layout.list;
     for (const file of touched) file.recordWrite();
@@ -474,7 +475,7 @@ export class GroupCommit {
     return this.#store.disk.commit(writes, this.#syncing.map((file) => file.disk!));
   }
 
-  #noteCommitted(cycle: Cycle): void {
+  #finishCommit(cycle: Cycle): void {
     if (this.#hasWritten) {
       const startMs = this.#startMs, endMs = this.#store.clock.nowMs();
       const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
@@ -490,7 +491,7 @@ export class GroupCommit {
     cycle.staging.clear();
   }
 
-  /** If a log must be synced, so must the journal, which says where the log's extents are. */
+  /** Selects the files to sync. Syncing a log also requires syncing the journal, which records the log's extents. */
   #listFilesToSync(cycle: Cycle): void {
     const files = this.#syncing;
     emptyList(files);
@@ -504,10 +505,10 @@ export class GroupCommit {
     for (const { log } of this.#layout.placements) {
       if (log.durability !== "each") continue;
       isAnyEach = true;
-      // ⛔ Also what was moved there without a sync. If it got lost, recovery would cut the log before this cycle's frames.
+      // ⛔ Also sync records that were moved without a sync. If they were lost, recovery would truncate this cycle too.
       for (let index = log.extents.length - 1; index >= 0; index--) {
         const extent = log.extents[index]!;
-        // Earlier extents may be in a file that is missing.
+        // Earlier extents may be in a missing file.
         if (extent.file.disk !== null) addOnce(files, extent.file);
         if (extent.first.position <= log.extentsSyncedPosition) break;
       }
@@ -529,7 +530,7 @@ export class GroupCommit {
       log.writesToExtents = !log.hasJournaled;
       log.moveToExtents(isSynced);
       this.journaled.drop(log);
-      if (!isSynced) this.#noteUnsynced(log);
+      if (!isSynced) this.#markUnsynced(log);
     }
     for (let index = 0; index < journaled.length; index++) {
       const { log } = data.at(index)!;
@@ -537,7 +538,7 @@ export class GroupCommit {
       const isSynced = cycle.mustSync || log.durability === "each";
       isAnySynced ||= isSynced;
       this.journaled.add(log, frame, isSynced);
-      if (!isSynced) this.#noteUnsynced(log);
+      if (!isSynced) this.#markUnsynced(log);
     }
     if (journalMoved) {
       this.journalBytes += this.#journal.laidOut.payload - this.#journal.extentsWritten.payload;
@@ -548,11 +549,11 @@ export class GroupCommit {
       this.#journal.markSynced();
     }
     if (!cycle.mustSync) return;
-    this.#noteAllSynced();
+    this.#markAllSynced();
     this.stop();
   }
 
-  #noteUnsynced(log: LogState): void {
+  #markUnsynced(log: LogState): void {
     if (!log.isUnsynced) this.#unsynced.push(log);
     log.isUnsynced = true;
     if (log.writtenPosition - log.durablePosition > UNSYNCED_RECORDS_MAX) {
@@ -581,10 +582,10 @@ export class GroupCommit {
     this.journaled.release(journaled);
     emptyList(journaled);
     if (given !== null && !this.#needsRestart) {
-      // Nothing reached the disk: the next cycle writes the records.
+      // Nothing reached the disk, so the next cycle can write the catalog records.
       this.#filling.recordFirst(given);
       this.#filling.hasNewExtents ||= cycle.hasNewExtents;
-      // The sync that the cycle would have made is still due.
+      // The requested sync must still be performed.
       if (cycle.mustSync) await this.syncDirtyFiles();
     } else {
       this.#needsRestart = true;
@@ -594,7 +595,7 @@ export class GroupCommit {
       });
     }
     const full = new DiskFullError(
-      `${(error as Error).message} What was acknowledged is safe; make room and try again.`,
+      `${(error as Error).message} Acknowledged data is safe; free disk space and retry.`,
       { cause: error },
     );
     cycle.rejectAll(full);
@@ -602,11 +603,11 @@ export class GroupCommit {
   }
 
   /**
-   * After a write that found no room, refused frames may be on disk and look valid. In a new journal epoch
-   * they don't count.
+   * Starts a new journal epoch. After a write runs out of space, rejected frames may be on disk with valid checksums.
+   * The new epoch invalidates them.
    */
   async #restart(cycle: Cycle): Promise<void> {
-    // ⛔ Its checkpoints have these extents. With their records, replay would add them twice, and with the new epoch.
+    // ⛔ The new checkpoints contain these extents. Replaying their records would add them again, with the wrong epoch.
     for (const each of [cycle, this.#filling]) each.dropNewExtents();
     await this.#checkpoints.restart(cycle);
     this.#needsRestart = false;
@@ -615,7 +616,7 @@ export class GroupCommit {
   #rejectFilling(log: LogState, error: Error): void {
     this.#filling.rejectLog(log, error);
     this.#filling.dropLog(log);
-    log.takeBack();
+    log.rollBackUnwritten();
   }
 
   #wake(waiters: (() => void)[]): void {
@@ -624,7 +625,7 @@ export class GroupCommit {
   }
 }
 
-/** A list, since there are few files, and a new set for each cycle would be garbage. */
+/** Adds a file to a list without duplicates. Lists are short, and a set per cycle would create garbage. */
 function addOnce(files: DataFile[], file: DataFile): void {
   if (!files.includes(file)) files.push(file);
 }

@@ -1,10 +1,9 @@
 /**
- * The journal: catalog records since the newest checkpoint, and small frames of all logs.
+ * The journal is the store's write-ahead log. It holds catalog records and the small writes of all logs.
  *
- * Logs with little to write in a cycle write to the journal, so that a cycle of ten thousand logs is one
- * write and not ten thousand. Such *journaled* records also stay in memory. They move to their log's
- * extents when it has enough for a write of its own, or when a checkpoint is due. The journal keeps them
- * until that checkpoint is on disk.
+ * Logs with little data in a cycle write to the journal, so that a cycle with ten thousand logs needs only one write.
+ * These *journaled* records also stay in memory. They move to their log's extents when the log has enough data for a
+ * separate write, or when a checkpoint is due. The journal retains them until that checkpoint is durable.
  *
  * @module
  */
@@ -31,33 +30,30 @@ import type { StoreParts } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
-/** The body of a link: a frame that has only the record of the next journal extent. */
+/** Body size of a link, in bytes. A link is a frame that contains only the record of the next journal extent. */
 export const LINK_BODY_BYTES: number = RECORD_HEADER_BYTES + EXTENT_RECORD_BYTES;
-/** Bytes that a journal extent keeps free, so that a link always fits. */
+/** Bytes that each journal extent reserves for its link. */
 export const LINK_BYTES: number = frameBytes(LINK_BODY_BYTES);
 
-/**
- * Bytes that appends leave free for catalog records: on a full disk a log must still be deleted or trimmed to make
- * room.
- */
+/** Bytes that appends leave free for catalog records, so that logs can be deleted or trimmed on a full disk. */
 export const RECORDS_RESERVE_BYTES = 512;
 
-/** Records of one log for the journal, packed, and their place in the log. */
+/** One log's encoded records for the journal, and their start position and offset in the log. */
 export interface JournalData {
   readonly log: LogState;
   readonly position: number;
   readonly offset: number;
-  /** In order. */
+  /** The records, in log order. */
   readonly parts: readonly BufferedRecords[];
 }
 
-/** Those of a cycle. There may be thousands, so `at` may return the same object each time. */
+/** The journal data of one cycle. It may have thousands of items, so `at` may reuse one object. */
 export interface JournalDataList {
   readonly length: number;
   at(index: number): JournalData | undefined;
 }
 
-/** The data record that is being written. */
+/** A reusable description of the data record that is being written. */
 class DataRecord implements BufferedRecords {
   chunk!: Chunk;
   bodyStart = 0;
@@ -71,15 +67,15 @@ class DataRecord implements BufferedRecords {
   extentsSyncedPosition = 0;
 }
 
-/** A frame of the journal before it is written. */
+/** The planned contents of a journal frame. */
 interface PlannedFrame {
   bodyBytes: number;
   readonly records: Uint8Array[];
-  /** How many data records follow them. */
+  /** Number of data records that follow the catalog records. */
   dataCount: number;
 }
 
-/** Writes the journal. */
+/** Encodes catalog and data records into journal frames, and links the journal's extents. Called by the layout. */
 export class Journal {
   readonly log: LogState;
   readonly #store: StoreParts;
@@ -107,7 +103,7 @@ export class Journal {
     this.#buffer = new JournalBuffer(store.pool);
   }
 
-  /** Begins a journal epoch in an extent that the checkpoint will name. */
+  /** Starts a journal epoch in an extent that the next checkpoint will reference. */
   startEpoch(extent: Extent): void {
     this.log.extents = [extent];
     this.#extent = extent;
@@ -115,7 +111,7 @@ export class Journal {
     this.#buffer.settle();
   }
 
-  /** Call it between cycles, for each range that is erased. Otherwise the next cycle would write old records again. */
+  /** Must be called between cycles for each erased range. Otherwise the next cycle would rewrite erased records. */
   markErased({ file, start, length }: ByteRange): void {
     const extent = this.#extent;
     if (extent?.file !== file) return;
@@ -123,22 +119,22 @@ export class Journal {
   }
 
   /**
-   * The size of the journal's next extent if the last one may have no room for the records of so many new extents, and
-   * for some others; 0 if it has.
+   * Returns the space to reserve for the journal's next extent. Returns 0 if the current extent can hold the records of
+   * `extents` new extents, plus {@link RECORDS_RESERVE_BYTES}.
    */
   bytesToHoldFor(extents: number): number {
     const { tail } = this.log;
-    // A link is such a record in a frame of its own.
+    // A link is an extent record in its own frame, so its size is an upper bound per record.
     const bytes = (extents + 1) * LINK_BYTES + RECORDS_RESERVE_BYTES;
     const hasCapacity = tail !== undefined && tail.laidOutBytes + bytes <= tail.sizeBytes;
     return hasCapacity ? 0 : Math.min(this.#store.limits.extentBytesMax, alignExtent(bytes));
   }
 
   /**
-   * Lays out a cycle's catalog records, then its data. Returns the data's frames in memory (journaled_records.ts).
+   * Lays out a cycle's catalog records and then its data. Returns the in-memory frame numbers (journaled_records.ts).
    *
-   * @param options `hasAppends`: also those in their logs' extents. ⛔ Their records must leave room for others, too.
-   * @throws {ExtentSpaceNeeded} before anything has changed.
+   * @param options `hasAppends` includes appends to log extents. ⛔ Their catalog records must not use the reserve.
+   * @throws {ExtentSpaceNeeded} Nothing is changed in that case.
    */
   layOut(
     records: readonly CatalogRecord[],
@@ -147,7 +143,7 @@ export class Journal {
   ): number[] {
     this.#buffer.settle();
     const frames = this.#plan(records, data);
-    const next = this.#freeCapacity(frames, hasAppends ? RECORDS_RESERVE_BYTES : 0);
+    const next = this.#ensureCapacity(frames, hasAppends ? RECORDS_RESERVE_BYTES : 0);
     const journaled: number[] = [];
     this.#blocks = [];
     for (let index = 0; index < frames.length; index++) {
@@ -172,7 +168,7 @@ export class Journal {
     return frames;
   }
 
-  /** Adds so many bytes to the last frame, or to a new one. */
+  /** Reserves `bytes` in the last planned frame, or in a new one if that frame is full. */
   #frameFor(frames: PlannedFrame[], bytes: number): PlannedFrame {
     let last = frames.at(-1);
     if (last === undefined || last.bodyBytes + bytes > this.#store.limits.frameBytesTarget) {
@@ -183,19 +179,19 @@ export class Journal {
   }
 
   /**
-   * Adds an extent if the last one has no room for the frames and `reserve` bytes. It begins with the frame at index
-   * `from`.
+   * Adds an extent if the last one cannot hold the frames plus `reserve` bytes. In the result, `from` is the index of
+   * the first frame in the new extent.
    */
-  #freeCapacity(
+  #ensureCapacity(
     frames: readonly PlannedFrame[],
     reserve: number,
   ): (NextExtent & { from: number }) | null {
     const { log } = this;
     const tail = log.tail!;
-    let room = tail.sizeBytes - LINK_BYTES - reserve - tail.laidOutBytes;
+    let freeBytes = tail.sizeBytes - LINK_BYTES - reserve - tail.laidOutBytes;
     let from = 0;
-    while (from < frames.length && frameBytes(frames[from]!.bodyBytes) <= room) {
-      room -= frameBytes(frames[from]!.bodyBytes);
+    while (from < frames.length && frameBytes(frames[from]!.bodyBytes) <= freeBytes) {
+      freeBytes -= frameBytes(frames[from]!.bodyBytes);
       from++;
     }
     if (from === frames.length) return null;
@@ -208,7 +204,7 @@ export class Journal {
     }
     let bytesMin = LINK_BYTES + reserve;
     for (const frame of frames.slice(from)) bytesMin += frameBytes(frame.bodyBytes);
-    const tailBytes = tail.sizeBytes - reserve - room; // the link's included
+    const tailBytes = tail.sizeBytes - reserve - freeBytes; // Includes the link.
     const { extent, record } = this.#allocator.add(log, {
       bytesMin,
       remainingBytes: bytesMin,
@@ -218,7 +214,7 @@ export class Journal {
     return { from, extent, record };
   }
 
-  /** Writes the link to the next extent, in the room that the last extent kept for it. */
+  /** Writes the link into the space reserved for it, and switches to the next extent. */
   #continueInNextExtent({ extent, record }: NextExtent): void {
     this.#bytes.clear();
     encodeCatalogRecord(this.#bytes, record);
@@ -233,7 +229,7 @@ export class Journal {
     this.#extent = extent;
   }
 
-  /** `journaled` has a frame for each item of `data` that is written already. */
+  /** Encodes one frame. `journaled` has one frame number for each item of `data` that is already encoded. */
   #write(
     frame: PlannedFrame,
     { data, journaled }: { data: JournalDataList; journaled: number[] },
@@ -293,9 +289,9 @@ export class Journal {
     const extent = this.#extent!;
     this.#buffer.take(this.#blocks, extent.range.length);
     let last: DiskWrite | null = null;
-    for (const { chunk, start, length, place } of this.#blocks) {
+    for (const { chunk, start, length, location } of this.#blocks) {
       last = this.#list.add(extent.file, {
-        fileOffset: extent.start + place,
+        fileOffset: extent.start + location,
         buffer: chunk.bytes,
         bufferOffset: start,
         length,
@@ -306,7 +302,7 @@ export class Journal {
   }
 }
 
-/** The length of a data record, with its header. */
+/** Returns the size of a data record, including its header. */
 function bytesInJournal({ parts }: JournalData): number {
   return RECORD_HEADER_BYTES + DATA_RECORD_BYTES + bodyBytesOf(parts);
 }

@@ -1,7 +1,6 @@
 /**
- * The journal's newest bytes as they are on disk, block by block. The journal writes whole blocks, which
- * may bypass the page cache, although its frames are smaller. So the last block is written again by the
- * next cycle, with more frames in it.
+ * Buffers the journal's tail in its on-disk form. Frames may be smaller than a block, but the journal writes whole
+ * blocks so that it can use direct I/O. Each cycle therefore rewrites the last partial block with more frames.
  *
  * @module
  */
@@ -11,44 +10,44 @@ import { emptyList } from "../common/mod.ts";
 import { TERMINATOR_BYTES } from "../layout/mod.ts";
 import { alignBlock, type Chunk, type ChunkPool } from "./staging.ts";
 
-/** A range of a buffer and its place in the extent, both in whole blocks. */
+/** A block-aligned buffer range and its location in the extent. */
 export interface BlockWrite {
   chunk: Chunk;
   start: number;
   length: number;
-  /** Where it starts in the extent. */
-  place: number;
+  /** Byte offset in the extent. */
+  location: number;
 }
 
-/** Appends bytes to a sequence of blocks on disk. */
+/** Converts appended bytes into block-aligned writes. Owned by the journal. */
 export class JournalBuffer {
   readonly #pool: ChunkPool;
   #chunk: Chunk | null = null;
-  /** Where the bytes end, in the buffer and in the extent. Both are at the same place within a block. */
+  /** End of the data in the buffer and in the extent. Both have the same offset within a block. */
   #end = 0;
-  #place = 0;
-  /** Bytes from here on are not on disk yet. At the beginning of a block. */
+  #location = 0;
+  /** Buffer offset of the first block with unwritten bytes. */
   #dirtyFrom = 0;
-  /** Buffers that were replaced in this cycle: the disk may still read from them. */
+  /** Buffers that were replaced in this cycle. In-flight writes may still reference them. */
   readonly #retired: Chunk[] = [];
 
   constructor(pool: ChunkPool) {
     this.#pool = pool;
   }
 
-  /** Call it at the start of a cycle, when nothing is in flight. */
+  /** Releases retired buffers. Must be called at the start of a cycle, when no write is in flight. */
   settle(): void {
     for (const chunk of this.#retired) this.#pool.release(chunk);
     emptyList(this.#retired);
   }
 
-  /** Continues at the beginning of an extent. All bytes must have been taken before. */
+  /** Switches to the start of a new extent. All pending bytes must have been collected by {@link take}. */
   startExtent(): void {
     this.#release();
-    this.#place = 0;
+    this.#location = 0;
   }
 
-  /** Adds room for `bytes` at the end. Returns its buffer and place. */
+  /** Reserves `bytes` at the end, and returns their buffer and offset. */
   extend(bytes: number, writes: BlockWrite[]): { chunk: Chunk; start: number } {
     const need = bytes + DIRECT_BLOCK_BYTES + TERMINATOR_BYTES;
     if (this.#chunk === null || this.#end + need > this.#chunk.bytes.length) {
@@ -57,30 +56,30 @@ export class JournalBuffer {
     const chunk = this.#chunk!;
     const start = this.#end;
     this.#end += bytes;
-    this.#place += bytes;
+    this.#location += bytes;
     chunk.used = this.#end;
     return { chunk, start };
   }
 
-  /** Adds everything that must be written to `writes`, with zeroes after the end. */
+  /** Adds all pending blocks to `writes`, followed by terminating zeroes. */
   take(writes: BlockWrite[], extentBytes: number): void {
     const chunk = this.#chunk;
     if (chunk === null || this.#end === this.#dirtyFrom) return;
     let end = alignBlock(this.#end);
     const over = end - this.#end;
     // The terminating zeroes may need one more block.
-    if (over < TERMINATOR_BYTES && this.#place + over < extentBytes) end += DIRECT_BLOCK_BYTES;
+    if (over < TERMINATOR_BYTES && this.#location + over < extentBytes) end += DIRECT_BLOCK_BYTES;
     chunk.bytes.fill(0, this.#end, end);
     this.#push(writes, end);
     this.#dirtyFrom = this.#end - this.#end % DIRECT_BLOCK_BYTES;
   }
 
   /**
-   * Zeroes `[from, to)` of the extent in the last block, which the next cycle writes again. Call it between cycles. It
-   * changes a copy: journaled records may still refer to the buffer.
+   * Zeroes the part of the extent range `[from, to)` that is in the last block, which the next cycle rewrites. Must be
+   * called between cycles. It modifies a copy, because journaled records may still reference the buffer.
    */
   erase(from: number, to: number): void {
-    const lead = this.#end % DIRECT_BLOCK_BYTES, blockLocation = this.#place - lead;
+    const lead = this.#end % DIRECT_BLOCK_BYTES, blockLocation = this.#location - lead;
     const start = Math.max(0, from - blockLocation), end = Math.min(lead, to - blockLocation);
     if (this.#chunk === null || start >= end) return;
     this.#nextChunk(DIRECT_BLOCK_BYTES + TERMINATOR_BYTES, []);
@@ -106,9 +105,9 @@ export class JournalBuffer {
 
   #push(writes: BlockWrite[], end: number): void {
     const start = this.#dirtyFrom;
-    const place = this.#place - (this.#end - start);
-    assert(place % DIRECT_BLOCK_BYTES === 0, "the journal is written in whole blocks");
-    writes.push({ chunk: this.#chunk!, start, length: end - start, place });
+    const location = this.#location - (this.#end - start);
+    assert(location % DIRECT_BLOCK_BYTES === 0, "the journal is written in whole blocks");
+    writes.push({ chunk: this.#chunk!, start, length: end - start, location });
   }
 
   #release(): void {

@@ -1,9 +1,9 @@
 /**
- * The records that are in the journal and not in their logs' extents yet. They are kept in memory.
+ * Holds in memory the records that are in the journal but not yet in their logs' extents.
  *
- * What a cycle writes for a log is a *frame* here. With thousands of logs there are hundreds of thousands, each of a hundred
- * bytes. So a frame is a row of numbers, and no object. It names the one before it, and a log only knows its last one: to
- * add a frame, nothing else of the log is touched.
+ * Here, a *frame* is the data that one cycle writes for one log. With thousands of logs, there are hundreds of
+ * thousands of frames of about 100 bytes, so each is a row in a typed array instead of an object. A log's frames form a
+ * backward-linked list, so adding one touches only the log's pointer to its last frame.
  *
  * @module
  */
@@ -13,23 +13,23 @@ import type { StorageLimits } from "../layout/mod.ts";
 import { type LogState, NO_FRAME } from "./log_state.ts";
 import { type BufferedRecords, Chunk, type ChunkPool } from "./staging.ts";
 
-/** The numbers of a row. */
+/** Column indexes of a row, and the number of columns. */
 const PREVIOUS = 0, START = 1, END = 2, COUNT = 3, ENTRIES = 4, PAYLOAD = 5, FIELDS = 6;
-/** A frame's number is that of its block, followed by so many bits for its row. */
+/** Number of low bits in a frame number that select the row. The high bits select the block. */
 const ROW_BITS = 10;
-/** Not `2 ** ROW_BITS`: V8 makes a double of that, and each log would keep its frame's number in an object of its own. */
+/** Rows per block. Not `2 ** ROW_BITS`, which V8 treats as a double, so that each log would box its frame number. */
 const BLOCK_ROWS = 1 << ROW_BITS;
 const ROW_MASK = BLOCK_ROWS - 1;
 const NO_CHUNK: Readonly<Chunk> = new Chunk(new Uint8Array(0));
 
-/** Rows are taken one after the other. The block is reused when all of them are free again. */
+/** A block of sequentially allocated rows. It is reused once all of its rows are free. */
 class RowBlock {
   readonly numbers = new Uint32Array(BLOCK_ROWS * FIELDS);
   readonly chunks: Chunk[] = new Array<Chunk>(BLOCK_ROWS).fill(NO_CHUNK);
   freed = 0;
 }
 
-/** Goes through frames of a log, the oldest one first. ⚠ It is valid until the next call of {@link JournaledRecords}. */
+/** Iterates over a log's frames, oldest first. ⚠ Valid only until the next call to {@link JournaledRecords}. */
 export class JournaledFrames implements BufferedRecords {
   chunk: Chunk = NO_CHUNK;
   bodyStart = 0;
@@ -40,7 +40,7 @@ export class JournaledFrames implements BufferedRecords {
   position = 0;
   offset = 0;
   readonly #blocks: readonly RowBlock[];
-  /** The frames that are left, the next one last. */
+  /** Stack of the remaining frames, with the next one on top. */
   readonly #frames: number[] = [];
   #left = 0;
 
@@ -48,7 +48,7 @@ export class JournaledFrames implements BufferedRecords {
     this.#blocks = blocks;
   }
 
-  /** Goes back from the log's end, until it is before the frame that holds `at`. */
+  /** Positions the iterator before the frame that contains `at`, by walking backward from the log's end. */
   seek(log: LogState, measure: "position" | "offset", at: number): void {
     let { writtenPosition: position, writtenOffset: offset, lastJournaled: frame } = log;
     let left = 0;
@@ -67,10 +67,10 @@ export class JournaledFrames implements BufferedRecords {
     this.count = this.entryCount = 0;
   }
 
-  /** Moves to the next frame; false at the end. */
+  /** Advances to the next frame. Returns false at the end. */
   next(): boolean {
     if (this.#left === 0) {
-      this.chunk = NO_CHUNK; // the garbage collector can free a large buffer
+      this.chunk = NO_CHUNK; // Lets the garbage collector free a large buffer.
       return false;
     }
     const frame = this.#frames[--this.#left]!;
@@ -88,16 +88,16 @@ export class JournaledFrames implements BufferedRecords {
   }
 }
 
-/** The journaled records of one store. */
+/** Owns the journaled records of one store. Commits add them, reads use them, and moves to extents drop them. */
 export class JournaledRecords {
-  /** Bytes of all these records. */
+  /** Total size of the records, in bytes. */
   bytes = 0;
   readonly #pool: ChunkPool;
   readonly #limits: StorageLimits;
-  /** As many as were ever needed at a time: a checkpoint frees all rows before it. */
+  /** The row blocks. The array stays at its peak size, which is bounded because a checkpoint frees all earlier rows. */
   readonly #blocks: RowBlock[] = [];
   readonly #freeBlocks: number[] = [];
-  /** The number of the next frame. If it is the first of a block, another block must be taken. */
+  /** The next frame number. At a block boundary, a new block must be allocated. */
   #next = 0;
   readonly #frames = new JournaledFrames(this.#blocks);
   readonly #logs = new Set<LogState>();
@@ -110,7 +110,7 @@ export class JournaledRecords {
     this.#pool = pool;
   }
 
-  /** Holds the records' buffer, and returns the number of their frame. Give that to a log, or {@link release} it. */
+  /** Retains the records' buffer, and returns a frame number. Pass it to {@link add} or {@link release}. */
   newFrame(records: BufferedRecords): number {
     if ((this.#next & ROW_MASK) === 0) {
       const block = this.#freeBlocks.pop() ?? this.#blocks.push(new RowBlock()) - 1;
@@ -129,27 +129,27 @@ export class JournaledRecords {
     return frame;
   }
 
-  /** The logs that have such records, in the order of their oldest ones. */
+  /** The logs with journaled records, ordered by their oldest record. */
   get logs(): ReadonlySet<LogState> {
     return this.#logs;
   }
 
-  /** Those that have many: see `busyLogBytesMin`. */
+  /** The logs with a large amount of journaled data. See `busyLogBytesMin`. */
   get busyLogs(): ReadonlySet<LogState> {
     return this.#busyLogs;
   }
 
-  /** A log's frames, from the one that holds a position or an offset on. Default: all. */
+  /** Returns a log's frames, starting with the one that contains the position or offset `at`. Default: all frames. */
   framesOf(log: LogState, measure: "position" | "offset" = "position", at = 0): JournaledFrames {
     this.#frames.seek(log, measure, at);
     return this.#frames;
   }
 
-  /** From now on {@link hasOld} tells whether records from before are left to move: a checkpoint begins, or would. */
+  /** Marks all current records as old; see {@link hasOld}. Called when a checkpoint starts or is skipped. */
   markOld(): void {
     this.#marks++;
   }
-  /** ⛔ Logs are in the order of their oldest records, so the first one decides. */
+  /** Whether any old records remain. ⛔ Only the first log is checked, so logs must be ordered by oldest record. */
   get hasOld(): boolean {
     for (const log of this.#logs) return log.journaledSince < this.#marks;
     return false;
@@ -170,13 +170,13 @@ export class JournaledRecords {
     if (isBusy) this.#busyLogs.add(log);
   }
 
-  /** Replaces all frames of a log by their copies in a new epoch's journal. */
+  /** Replaces all frames of a log with their copies in a new epoch's journal. */
   replace(log: LogState, frames: readonly number[]): void {
     this.drop(log);
     for (const frame of frames) this.#link(log, frame);
   }
 
-  /** Releases the memory of frames that were laid out and not written. */
+  /** Releases the memory of frames that were allocated but not written. */
   release(frames: readonly number[]): void {
     for (const frame of frames) this.#free(frame);
   }
@@ -186,7 +186,7 @@ export class JournaledRecords {
     this.dropBefore(log, Infinity);
   }
 
-  /** Removes a log's frames before `position` from memory. ⛔ The others must be of the last cycle: see {@link hasOld}. */
+  /** Drops a log's frames before `position`. ⛔ The remaining frames must be from the last cycle ({@link hasOld}). */
   dropBefore(log: LogState, position: number): void {
     let frame = log.lastJournaled;
     if (frame === NO_FRAME) return;
@@ -207,7 +207,7 @@ export class JournaledRecords {
     while (kept.length > 0) this.#link(log, kept.pop()!);
   }
 
-  /** Makes it the log's last frame, and returns its bytes. ⛔ A log's first one is of the last cycle: see {@link hasOld}. */
+  /** Appends a frame and returns its size. ⛔ A log's first frame must be from the last cycle ({@link hasOld}). */
   #link(log: LogState, frame: number): number {
     const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
     const row = (frame & ROW_MASK) * FIELDS;
@@ -223,7 +223,7 @@ export class JournaledRecords {
     return bytes;
   }
 
-  /** The row keeps its numbers until the next {@link newFrame}. */
+  /** Frees a frame. Its row stays readable until the next {@link newFrame}. */
   #free(frame: number): void {
     const block = this.#blocks[frame >>> ROW_BITS]!;
     this.#pool.release(block.chunks[frame & ROW_MASK]!);

@@ -1,6 +1,6 @@
 /**
- * All that a store knows about one log. Appends move its end. The commit cycle moves what is laid out, written
- * and durable. Cuts and trims change the rest.
+ * The in-memory state of one log. Appends advance its end, and the commit cycle advances its allocated, written and
+ * durable positions. Truncations and trims modify the remaining fields.
  *
  * @module
  */
@@ -18,43 +18,43 @@ import {
   type LogPoint,
 } from "../layout/mod.ts";
 import type { CorruptionError, CorruptRange, Durability, RecordCounts } from "../common/mod.ts";
-import { NO_PIECES, type Piece } from "./staging.ts";
+import { NO_STAGED_FRAMES, type StagedFrame } from "./staging.ts";
 
-/** Shared by all logs without damage. */
+/** Shared by all logs without corruption. */
 const NO_CORRUPT_RANGES: readonly CorruptRangeImage[] = Object.freeze([]);
 
-/** With up to so many extents, the array is copied so that it has no spare capacity. */
+/** Up to this number of extents, the array is copied on growth so that it has no spare capacity. */
 const FEW_EXTENTS = 8;
 
-/** Stands for no journaled frame. */
+/** Sentinel value for "no journaled frame". */
 export const NO_FRAME = 2 ** 30 - 1;
 
 /**
- * The state of one log. With thousands of logs it is in no cache. So what each append needs comes first, and lies in this
- * object itself.
+ * The state of one log. With thousands of logs, it is rarely in the CPU cache. The fields that every append uses
+ * therefore come first and are stored inline.
  */
 export class LogState {
-  /** The end of what was accepted. */
+  /** End of the accepted records. */
   endPosition: number;
   endOffset: number;
   endPayload: number;
-  /** The end of what is on disk, in the extents or the journal, synced or not. */
+  /** End of the records written to the extents or the journal, whether synced or not. */
   writtenPosition: number;
   writtenOffset: number;
   writtenPayload: number;
-  /** The end of what is synced. */
+  /** End of the synced records. */
   durablePosition: number;
   durableOffset: number;
-  /** How far the log's extents are synced. */
+  /** End of the records that are synced in the log's extents. */
   extentsSyncedPosition: number;
-  /** The last frame of the records after `extentsWritten`: they are in the journal, and kept in memory. */
+  /** The last in-memory frame of the journaled records, which follow `extentsWritten`. */
   lastJournaled: number = NO_FRAME;
   journaledOnlyBytes = 0;
-  /** Its place in the cycle that is being filled; −1: it has no bytes there. */
+  /** The log's index in the cycle that is being filled, or -1 if it has no data there. */
   dirtyIndex = -1;
-  /** Those bytes, unless they are one short append. */
-  pieces: readonly Piece[] = NO_PIECES;
-  /** The last cycle with records of this log wrote all of them to its own extents. */
+  /** The log's data in that cycle. Empty if the data is a single short append. */
+  stagedFrames: readonly StagedFrame[] = NO_STAGED_FRAMES;
+  /** Whether the last cycle with records of this log wrote all of them to the log's extents. */
   writesToExtents = false;
   isClosed = false;
   /** See `Log.seal`. */
@@ -65,27 +65,27 @@ export class LogState {
   start: Readonly<LogPoint>;
   readonly name: string;
   readonly ownDurability: Durability | null;
-  /** `null`: the same as `extentsWritten`. Most logs are at rest, and a node may have a hundred thousand. */
+  /** End of the allocated frames. `null` if equal to `extentsWritten`, which saves memory for 100,000 idle logs. */
   #laidOut: Readonly<LogPoint> | null = null;
-  /** The end of what is written to the log's extents. */
+  /** End of the records written to the log's extents. */
   readonly extentsWritten: LogPoint;
-  /** How often records had been marked as old when the first journaled frame was written. */
+  /** Number of `JournaledRecords.markOld` calls at the time the log's first journaled frame was written. */
   journaledSince = 0;
   extents: Extent[];
   damaged: readonly CorruptRangeImage[];
-  /** After a read, so many of its next writes go through the page cache (`single_log_writes.ts`). */
+  /** Number of upcoming writes that use the page cache because of a recent read (`single_log_writes.ts`). */
   cachedWrites = 0;
-  /** For `GroupCommit`: it has it among the logs that wait for a sync. */
+  /** Whether the log is in `GroupCommit`'s list of logs that wait for a sync. */
   isUnsynced = false;
-  /** Number of cuts and trims. */
+  /** Number of truncations and trims. Used to detect concurrent changes. */
   changes = 0;
-  /** Its record in the cold list. ⛔ It is `null` unless that record is exactly the log's image. */
+  /** Location of the log's record in the cold list. ⛔ Must be `null` unless that record matches the log's image. */
   cold: ColdLocation | null;
-  /** Set while the last read of that record has found it corrupt in both copies. */
+  /** Set if the last read of the cold record found it corrupt in both copies. */
   coldError: CorruptionError | null = null;
-  /** It is cold, and `extents` is empty until they are loaded. */
+  /** Whether the log is cold and its extents are not loaded. `extents` is then empty. */
   isUnloaded: boolean;
-  /** Reads and changes in flight. While there are any, it keeps its extents. */
+  /** Number of reads and changes in flight. While it is nonzero, the extents stay loaded. */
   users = 0;
 
   constructor(
@@ -115,12 +115,12 @@ export class LogState {
     }
   }
 
-  /** The end of the frames that have a place in the log's extents, also in the cycle in flight. */
+  /** End of the frames that are allocated in the log's extents, including those of the in-flight cycle. */
   get laidOut(): Readonly<LogPoint> {
     return this.#laidOut ?? this.extentsWritten;
   }
 
-  /** One more frame has a place. */
+  /** Advances the allocated end by one frame. */
   layOut({ count, entryCount, payloadBytes }: RecordCounts): void {
     const { offset, payload, position } = this.laidOut;
     this.#laidOut = {
@@ -138,24 +138,24 @@ export class LogState {
     return this.lastJournaled !== NO_FRAME;
   }
 
-  /** Forgets what was accepted and isn't written. */
-  takeBack(): void {
+  /** Rolls back the records that were accepted but not written. */
+  rollBackUnwritten(): void {
     this.endPosition = this.writtenPosition;
     this.endOffset = this.writtenOffset;
     this.endPayload = this.writtenPayload;
   }
 
-  /** The log ends here, and all before is in its extents and synced. */
-  cutAt(point: Readonly<LogPoint>): void {
+  /** Sets the log's end to `point`. All earlier records must be in the extents and synced. */
+  truncateAt(point: Readonly<LogPoint>): void {
     this.#laidOut = null;
     copyPoint(this.extentsWritten, point);
     setWritten(this, point);
-    this.takeBack();
+    this.rollBackUnwritten();
     this.markSynced();
   }
 
   addExtent(extent: Extent): void {
-    // An array that has grown has spare capacity.
+    // Use `concat`, because `push` would leave spare capacity in the array.
     if (this.extents.length < FEW_EXTENTS) this.extents = this.extents.concat(extent);
     else this.extents.push(extent);
   }
@@ -173,7 +173,7 @@ export class LogState {
     return this.extents.reduce((sum, extent) => sum + extent.sizeBytes, 0);
   }
 
-  /** Index of the extent that holds a position; -1 if there is none. */
+  /** Returns the index of the extent that contains a position, or -1 if there is none. */
   extentAt(position: number): number {
     let low = 0, high = this.extents.length;
     while (low < high) {
@@ -184,29 +184,29 @@ export class LogState {
     return low - 1;
   }
 
-  /** Where the extent with that index ends: at the next one's first record, or at `extentsWritten`. */
+  /** Returns the end of an extent: the start of the next one, or `extentsWritten` for the last one. */
   extentEnd(index: number): Readonly<LogPoint> {
     return this.extents[index + 1]?.first ?? this.extentsWritten;
   }
 
-  /** Drops frames that were laid out and not written. Returns the extents that are free now. */
+  /** Drops the frames that were allocated but not written. Returns the extents that the caller must free. */
   rollBack(): Extent[] {
     const lost: Extent[] = [];
     while (this.tail?.isNew) lost.push(this.extents.pop()!);
-    for (const extent of lost) extent.isGone = true;
+    for (const extent of lost) extent.isFreed = true;
     const { tail } = this;
     if (tail !== undefined) {
       tail.laidOutBytes = tail.usedBytes;
       tail.laidOutControl = tail.lastControl;
-      tail.index?.cut(this.extentsWritten.position);
+      tail.index?.truncate(this.extentsWritten.position);
     }
     this.#laidOut = null;
     return lost;
   }
 
   /**
-   * Marks everything laid out as written to the extents. The caller drops the journaled frames. Records that were
-   * appended while others moved stay after that.
+   * Marks all allocated frames as written to the extents. The caller drops their journaled copies. Records that were
+   * appended during the move remain journaled.
    */
   moveToExtents(isSynced: boolean): void {
     for (let index = this.extents.length - 1; index >= 0; index--) {
@@ -221,24 +221,24 @@ export class LogState {
     this.#laidOut = null;
     if (this.writtenPosition < this.laidOut.position) setWritten(this, this.laidOut);
     if (!isSynced) return;
-    // ⛔ Later frames will say that this was synced. If it was not and gets lost, recovery calls it corrupt.
+    // ⛔ Later frames will mark these records as synced. If they were not, recovery would report a loss as corruption.
     assert(this.tail?.file.isDirty !== true, `the extents of log ${this.name} are synced`);
     this.markSynced();
   }
 
-  /** All that is written is durable, as far as it is in the journal. */
+  /** Marks all written records as durable after a journal sync. Does not advance `extentsSyncedPosition`. */
   markJournalSynced(): void {
     this.durablePosition = this.writtenPosition;
     this.durableOffset = this.writtenOffset;
   }
 
-  /** Marks everything written as synced. */
+  /** Marks all written records as synced, including those in the extents. */
   markSynced(): void {
     this.markJournalSynced();
     this.extentsSyncedPosition = this.extentsWritten.position;
   }
 
-  /** Adds a range that can't be read, unless it is known or trimmed. */
+  /** Records a corrupt range, unless it is already known or was trimmed. */
   addCorruptRange(damage: CorruptRangeImage): void {
     if (damage.next.position <= this.start.position) return;
     const isKnown = this.damaged.some(({ first }) => first.position === damage.first.position);
@@ -247,10 +247,10 @@ export class LogState {
     this.isUncertain = true;
   }
 
-  /** The log with its first `count` extents, and what is written to them. ⚠ It is valid until the log changes. */
+  /** Returns the log's image, limited to its first `count` extents. ⚠ It is valid only until the log changes. */
   image(count: number = this.extents.length): LogImage {
     const { extents, extentsWritten } = this;
-    // The next extent may have been laid out and not be written yet.
+    // The next extent may be allocated but not yet written.
     const next = count < extents.length ? extents[count]!.first : extentsWritten;
     return {
       id: this.id,
@@ -271,7 +271,7 @@ function setWritten(log: LogState, { offset, payload, position }: Readonly<LogPo
   log.writtenPayload = payload;
 }
 
-/** A damaged range as callers see it. */
+/** Converts a corrupt range to its public form. */
 export function toCorruptRange(
   { first, next, fileNumber, fileOffset }: CorruptRangeImage,
 ): CorruptRange {

@@ -1,8 +1,7 @@
 /**
- * From an append to a synced disk. Appends are staged (`staging.ts`). A commit cycle takes all that is
- * staged (`group_commit.ts`), gives each frame a place in its log's extents or in the journal
- * (`cycle.ts`, `journal.ts`), writes and syncs. `eraser.ts` removes deleted data from the files.
- * Uses `common/` and `layout/`.
+ * The write path. Appends are buffered (`staging.ts`). A commit cycle (`group_commit.ts`) allocates their frames in log
+ * extents or in the journal (`cycle.ts`, `journal.ts`), and then writes and syncs them. `checkpoint_manager.ts` bounds
+ * the journal, and `eraser.ts` erases deleted data from the files. Uses `common/` and `layout/`.
  *
  * @module
  */

@@ -17,14 +17,14 @@ const LIMITS = {
 
 const RECORDS = [2500, 900, 5000].map((length) => new Uint8Array(length));
 
-/** Appends to other logs until the next checkpoint has moved all records of before. */
+/** Appends to other logs until the next checkpoint has moved all earlier records. */
 async function moveOthers(store: LogStore): Promise<void> {
   const log = store.get("others") ?? store.create("others");
   for (let i = 0; i < 20; i++) await log.append(batchOf(new Uint8Array(100)));
 }
 
-Deno.test("LogStore keeps large batches after moved records that were never synced", async () => {
-  // The number of files decides which ones the large batch is synced with. A sync may still be of earlier records.
+Deno.test("LogStore retains large batches after moved records that were never synced", async () => {
+  // The file count determines which files the large batch syncs. A sync may still belong to earlier records.
   for (let round = 0; round < 40; round++) {
     const files = round >> 2;
     let syncsLeft = Infinity;

@@ -5,10 +5,10 @@ import { batchOf, type Log, type LogStore } from "../mod.ts";
 import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** Small files, so that the journal is in another one than most extents. */
+/** Small files, so that the journal and most extents are in different files. */
 const LIMITS = { ...TINY_LIMITS, fileBytesMin: 16 * 1024, fileBytesMax: 16 * 1024 };
 
-/** Records move beside each cycle, `moveBytes` of them, after so many journal bytes. */
+/** Limits with which each cycle moves `moveBytes` of records, once the journal reaches the given size. */
 function limitsWith({ moveBytes, everyBytes }: { moveBytes: number; everyBytes: number }) {
   return {
     ...LIMITS,
@@ -34,7 +34,7 @@ function appendTo(
   return Promise.allSettled(logs.map((log) => log.append(batchOf(new Uint8Array(lengthBytes)))));
 }
 
-Deno.test("LogStore.close() ends if the store fails while records move", async () => {
+Deno.test("LogStore.close() completes if the store fails during a move", async () => {
   const { promise: lost, resolve: lose } = Promise.withResolvers<DiskError>();
   let isWritten = false;
   const wrap = (disk: Disk) =>
@@ -56,7 +56,7 @@ Deno.test("LogStore.close() ends if the store fails while records move", async (
   assert(isWritten);
 });
 
-Deno.test("LogStore.close() waits for records that move in a store that has failed", async () => {
+Deno.test("LogStore.close() waits for a move in progress in a failed store", async () => {
   const { promise: lost, resolve: lose } = Promise.withResolvers<DiskError>();
   const { promise: moving, resolve: onMoving } = Promise.withResolvers<void>();
   let isWritten = false;
@@ -80,7 +80,7 @@ Deno.test("LogStore.close() waits for records that move in a store that has fail
   assert(isWritten);
 });
 
-Deno.test("LogStore fails at once if a sync fails while records move", async () => {
+Deno.test("LogStore fails immediately if a sync fails during a move", async () => {
   let isMoving = false;
   const wrap = (disk: Disk) =>
     withMethods(disk, {
@@ -103,7 +103,7 @@ Deno.test("LogStore fails at once if a sync fails while records move", async () 
   assert(answers.every(({ status }) => status === "rejected"));
 });
 
-Deno.test("LogStore does not try again and again to say where records are on a full disk", async () => {
+Deno.test("LogStore does not busy-loop on writing extent records on a full disk", async () => {
   const drive = newDrive();
   let moves = 0, opened = 0;
   const wrap = (disk: Disk) =>
@@ -112,7 +112,7 @@ Deno.test("LogStore does not try again and again to say where records are on a f
         await disk.write(writes);
         if (moves++ === 0) drive.capacityBytes = drive.usedBytes;
       },
-      // Without this limit a store that tries forever would block the test.
+      // Without this limit, a store that retries forever would block the test.
       open: (name, options) => ++opened > 500 ? new Promise(() => {}) : disk.open(name, options),
     });
   const limits = limitsWith({ moveBytes: 2984, everyBytes: 3375 });
@@ -138,8 +138,8 @@ Deno.test("LogStore does not try again and again to say where records are on a f
   await again.close();
 });
 
-/** The journal must still have room to say where the records are, and then that a log is gone. */
-Deno.test("LogStore.delete() makes room on a disk that became full while records moved", async () => {
+/** The journal must retain space for the extent records, and then for a deletion record. */
+Deno.test("LogStore.delete() frees space on a disk that became full during a move", async () => {
   for (let count = 10; count < 40; count++) {
     const drive = newDrive();
     let moves = 0;
@@ -162,8 +162,8 @@ Deno.test("LogStore.delete() makes room on a disk that became full while records
   }
 });
 
-/** While records wait for a new file, the commit adds other logs, and there is no room to say that they moved, too. */
-Deno.test("LogStore.delete() makes room on a full disk if more logs had records while others moved", async () => {
+/** While a move waits for a new file, the commit adds other logs whose extent records have no reserved space. */
+Deno.test("LogStore.delete() frees space on a full disk if more logs were appended to during a move", async () => {
   for (let count = 45; count < 60; count++) {
     const drive = newDrive();
     let moves = 0;
@@ -194,7 +194,7 @@ Deno.test("LogStore.delete() makes room on a full disk if more logs had records 
   }
 });
 
-Deno.test("LogStore keeps no buffers of records that have moved", async () => {
+Deno.test("LogStore releases the buffers of moved records", async () => {
   const seen: (readonly DiskWrite[])[] = [];
   const wrap = (disk: Disk) =>
     withMethods(disk, { write: (writes) => (seen.push(writes), disk.write(writes)) });
@@ -208,18 +208,18 @@ Deno.test("LogStore keeps no buffers of records that have moved", async () => {
 });
 
 /**
- * 1. The first sync of a cut is in the cycle beside which the log's records move. It does not cover them.
- * 2. So many appends wait already that the next cycle starts first, and the cut goes on when the records have moved.
- * 3. The cut is written and synced in the journal, and the power fails before the records are synced.
+ * 1. A truncation's first sync is in the cycle during which the log's records move, so it does not cover them.
+ * 2. Enough appends are waiting that the next cycle starts first. The truncation resumes after the move.
+ * 3. The truncation is synced in the journal, and the power fails before the moved records are synced.
  */
-Deno.test("Log.truncateTail() keeps the records before the cut if they have just moved", async () => {
-  // One of the logs moves beside the first sync.
+Deno.test("Log.truncateTail() retains earlier records that have just moved", async () => {
+  // One of the logs moves during the first sync.
   for (let index = 0; index < 6; index++) {
     for (let commits = 0; commits < 4; commits++) await cutAndCrash(index, commits);
   }
 });
 
-/** The power fails in the commit after so many others. */
+/** Simulates a power loss after the given number of commits. */
 async function cutAndCrash(index: number, commits: number): Promise<void> {
   const drive = newDrive();
   let commitsLeft = Infinity;
@@ -239,7 +239,7 @@ async function cutAndCrash(index: number, commits: number): Promise<void> {
           for (let turn = 0; turn < 20; turn++) await undefined;
           return;
         }
-        // The power fails when only the files of this commit's own writes are synced.
+        // The power fails when only the files that this commit wrote are synced.
         const own = syncs.filter((file) => writes.some((write) => write.file === file));
         if (commitsLeft === -1) await disk.commit(writes, own);
         onHung();
@@ -248,7 +248,7 @@ async function cutAndCrash(index: number, commits: number): Promise<void> {
     });
   const limits = limitsWith({ moveBytes: 500, everyBytes: 4096 });
   const store = await open(drive, { limits, wrap });
-  // With it, the logs' extents are in other files than the journal.
+  // This puts the logs' extents in different files from the journal.
   await store.create("filler").append(batchOf(new Uint8Array(6000)));
   const logs = createLogs(store, 12);
   for (let round = 0; round < 4; round++) {

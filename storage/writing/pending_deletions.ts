@@ -1,35 +1,33 @@
 /**
- * Deleted logs whose deletion is not recorded on disk yet.
+ * Tracks log deletions that are not durable yet.
  *
- * On a full disk the deletion's record may be refused. The log's name is free at once, but a crash before
- * the next cycle that finds room brings the log back. So a second `delete` of the name must not report
- * success before the record is written.
+ * On a full disk, writing the deletion record may fail. The log's name is available immediately, but the log reappears
+ * after a crash until a later cycle writes the record. A retried `delete` must therefore not succeed before then.
  *
- * Also, a new log may get the name while the old one's deletion is still in progress. ⛔ The record of the
- * deletion must come before the record of the new log. Otherwise a crash between the two would leave two
- * logs with one name.
+ * A new log may also reuse the name while the deletion is in progress. ⛔ The deletion record must precede the creation
+ * record. Otherwise a crash between the two would leave two logs with the same name.
  *
  * @module
  */
 
-/** The pending deletions of one store. */
+/** The pending deletions of one store. Called by the store when it creates or deletes a log. */
 export class PendingDeletions {
-  /** By name: the deletion in progress, or `null` if the disk was full. */
+  /** The deletion in progress by log name, or `null` if it failed on a full disk. */
   readonly #inProgress = new Map<string, Promise<void> | null>();
-  /** By name: ids of deleted logs without a record of their deletion. */
+  /** Ids of deleted logs that have no deletion record yet, by log name. */
   readonly #unlogged = new Map<string, number>();
 
-  /** A log was deleted, and no record says so yet. */
+  /** Registers a deleted log that has no deletion record yet. */
   begin(name: string, logId: number): void {
     this.#unlogged.set(name, logId);
   }
 
-  /** The next cycle will write the record of the deletion. */
+  /** Called once the deletion record has been added to the next cycle. */
   markLogged(name: string, logId: number): void {
     if (this.#unlogged.get(name) === logId) this.#unlogged.delete(name);
   }
 
-  /** The deleted log with this name whose deletion must be recorded before another log gets the name. */
+  /** Returns the id of a deleted log whose deletion record must be written before this name is reused. */
   unlogged(name: string): number | undefined {
     return this.#unlogged.get(name);
   }
@@ -40,8 +38,8 @@ export class PendingDeletions {
   }
 
   /**
-   * Resolves when the deletion of the log with that name is durable. `begun`: the deletion, if it begins
-   * now. `sync`: runs the next cycle, which writes a record that was refused before.
+   * Resolves when the deletion of the named log is durable. `begun` is the deletion if the caller has just started it.
+   * `sync` runs another cycle, which retries a record that failed to be written.
    */
   async finish(
     name: string,

@@ -1,12 +1,12 @@
 /**
- * Moves journaled records to their logs' extents, a slice beside each commit: while the disk syncs the journal, the
- * processor has time, and while appends are acknowledged, the disk has.
+ * Moves journaled records to their logs' extents, in one slice per commit cycle. The move overlaps with the cycle,
+ * because the CPU is idle during the journal sync, and the disk is idle while appends are acknowledged.
  *
- * The records stay in the journal and in memory until their frames are written. The records of new extents are in the
- * next cycle: if a crash loses them, the extents are free, and the journal still has everything.
+ * The records stay in the journal and in memory until their frames are written. The next cycle writes the catalog
+ * records of new extents. If a crash loses those, the extents count as free, and the journal still has all the data.
  *
- * ⛔ The next cycle is laid out only after {@link RecordMover.finish}. So nobody else has placed frames in these logs'
- * extents meanwhile, and space that is freed has no write in flight.
+ * ⛔ The next cycle is laid out only after {@link RecordMover.finish}. This ensures that nothing else allocates frames
+ * in these logs' extents during the move, and that freed space has no write in flight.
  *
  * @module
  */
@@ -16,15 +16,15 @@ import type { Cycle } from "./cycle.ts";
 import { type ExtentPlacement, type ExtentPlacer, isNoSpace } from "./extent_placer.ts";
 import type { Journal } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
-import { NO_PIECES, Staging } from "./staging.ts";
+import { NO_STAGED_FRAMES, Staging } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
 
-/** Moves the records of one store. */
+/** Runs one move at a time, with its own buffers and placer. Called by the group commit. */
 export class RecordMover {
-  /** Bytes of records that the last slice moved, and of the frames that it wrote. */
+  /** Record bytes that the last slice moved, and frame bytes that it wrote. */
   movedBytes = 0;
   writtenBytes = 0;
-  /** The last slice left out logs for which there was no room. */
+  /** Whether the last slice skipped logs because there was no free space. */
   wasOutOfSpace = false;
   readonly #store: StoreParts;
   readonly #journal: Journal;
@@ -44,7 +44,7 @@ export class RecordMover {
     return this.#moving !== null;
   }
 
-  /** Starts to move the records of `logs`, in order, until it has moved `bytesMax`. `next`: the next cycle. */
+  /** Starts moving the records of `logs` in order, up to about `bytesMax`. Extent records go to the cycle `next`. */
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
     this.movedBytes = 0;
     this.wasOutOfSpace = false;
@@ -52,10 +52,10 @@ export class RecordMover {
   }
 
   /**
-   * Resolves with the logs whose records were moved, without a sync. The result is valid until the next start. Call it
-   * once for each start.
+   * Resolves with the logs whose records were moved. They are not synced. Call it exactly once per {@link start}. The
+   * result is valid until the next start.
    *
-   * @throws {DiskError} Nothing has moved. Frames may be on disk, so a new journal epoch must begin.
+   * @throws {DiskError} No records were moved. Frames may be on disk, so the caller must start a new journal epoch.
    */
   async finish(): Promise<readonly ExtentPlacement[]> {
     const failure = await this.#moving;
@@ -63,7 +63,7 @@ export class RecordMover {
     const { list, placements } = this.#placer;
     for (const file of list.touched) file.recordWrite();
     this.writtenBytes = list.lengthBytes;
-    // The next slice may come much later. Until then the list would keep the buffers from the garbage collector.
+    // Release the buffers now, because the next slice may start much later.
     list.clear();
     this.#staging.clear();
     if (failure === null) return placements;
@@ -76,8 +76,8 @@ export class RecordMover {
     { bytesMax, next }: { bytesMax: number; next: Cycle },
   ): Promise<void> {
     this.#placer.begin();
-    // ⛔ If the disk is full, the next cycles must still find room in the journal for the records of the new extents.
-    // Those of deleted logs come after them, and only these make room again.
+    // ⛔ Reserve journal space for the records of the new extents. On a full disk, they would otherwise block the
+    // deletion records behind them, which are the only way to free space.
     const logsMax = logs.size;
     const length = this.#journal.bytesToHoldFor(logsMax);
     let held: ByteRange | null = null;
@@ -91,14 +91,14 @@ export class RecordMover {
     try {
       await this.#place(logs, { bytesMax, logsMax, next });
     } finally {
-      if (held !== null) this.#store.files.give(held);
+      if (held !== null) this.#store.files.release(held);
     }
     const { writes, touched } = this.#placer.list;
     for (const file of touched) file.recordWrite();
     if (writes.length > 0) await this.#store.disk.write(writes);
   }
 
-  /** ⛔ `logsMax`: the commit may add logs while this waits for a file, and there may be no room for their records. */
+  /** ⛔ `logsMax` bounds the loop, because the commit may add logs for which no journal space was reserved. */
   async #place(
     logs: ReadonlySet<LogState>,
     { bytesMax, logsMax, next }: { bytesMax: number; logsMax: number; next: Cycle },
@@ -106,11 +106,11 @@ export class RecordMover {
     const { records } = next;
     for (const log of logs) {
       if (this.movedBytes >= bytesMax || this.#placer.placements.length >= logsMax) break;
-      // The commit in flight may write to the log's extents.
+      // Skip logs whose extents the in-flight commit is writing.
       const isPlaced = log.laidOut.position > log.extentsWritten.position;
       if (!log.hasJournaled || log.isClosed || isPlaced) continue;
       const { journaledOnlyBytes } = log;
-      if (await this.#placer.tryPlace(log, NO_PIECES, { staging: this.#staging, records })) {
+      if (await this.#placer.tryPlace(log, NO_STAGED_FRAMES, { staging: this.#staging, records })) {
         this.movedBytes += journaledOnlyBytes;
       } else this.wasOutOfSpace = true;
     }

@@ -6,7 +6,7 @@ import type { LogState } from "./log_state.ts";
 import { newDrive, open, payloadsOf, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
-/** A checkpoint is due after a few records, and moves one or two logs beside each cycle. */
+/** A checkpoint is due after a few records, and moves one or two logs per cycle. */
 const LIMITS = {
   ...TINY_LIMITS,
   cycleMoveBytesMin: 256,
@@ -14,7 +14,7 @@ const LIMITS = {
   checkpointEveryJournalBytesMin: 2048,
   checkpointEveryJournalBytes: 2048,
 };
-/** Busy logs move all the time, and each time to a new extent. */
+/** Busy logs move constantly, each time to a new extent. */
 const BUSY_LIMITS = {
   ...LIMITS,
   extentBytesMax: 4096,
@@ -25,12 +25,12 @@ const BUSY_LIMITS = {
 };
 const NAMES = ["a", "b", "c", "d", "e"];
 const ROUNDS = 12;
-/** The calls that open a store don't hang. */
+/** The calls that open the store never hang. */
 const CALLS_BEFORE = 8;
-/** Turns of the event loop in which everything that doesn't hang is done. */
+/** Number of event loop turns within which all work that is not blocked completes. */
 const TURNS = 60;
 
-/** Appends to all logs in turn, then closes the store. `acknowledged` counts each log's records. */
+/** Appends to all logs round-robin, then closes the store. `acknowledged` counts each log's records. */
 async function appendAndClose(store: LogStore, acknowledged: Map<string, number>): Promise<void> {
   for (const name of NAMES) store.create(name);
   for (let round = 0; round < ROUNDS; round++) {
@@ -46,7 +46,7 @@ function payloadOf(name: string, round: number): Uint8Array {
   return new TextEncoder().encode(`${name} ${round} `.padEnd(100 + round));
 }
 
-/** The disk with one call that never ends, by its number. All others go on. */
+/** Wraps a disk so that the call with the given number never completes. All other calls proceed. */
 function withHangingCall(disk: Disk, call: number, onHung: () => void): Disk {
   let calls = 0;
   const mayHang =
@@ -69,7 +69,7 @@ const CASES = (["lost", "kept", "subset"] as const).flatMap((mode) => [
   { mode, which: "the records of busy logs", limits: BUSY_LIMITS },
 ]);
 for (const { mode, which, limits } of CASES) {
-  Deno.test(`LogStore keeps ${which}, whichever call hangs before a crash (${mode})`, async () => {
+  Deno.test(`LogStore retains ${which}, whichever call hangs before a crash (${mode})`, async () => {
     for (let call = CALLS_BEFORE, isOver = false; !isOver; call++) {
       const drive = newDrive();
       const acknowledged = new Map<string, number>();
@@ -91,11 +91,11 @@ for (const { mode, which, limits } of CASES) {
   });
 }
 
-Deno.test("LogStore goes on moving records while the sync of a checkpoint hangs", async () => {
+Deno.test("LogStore continues to move records while a checkpoint's sync hangs", async () => {
   const { promise: over, resolve: release } = Promise.withResolvers<void>();
   const wrap = (disk: Disk) =>
     withMethods(disk, { sync: (files) => over.then(() => disk.sync(files)) });
-  // No log is ever busy, or has enough for a write of its own.
+  // No log is ever busy, or has enough data for a separate write.
   const never = { busyLogBytesMin: Infinity, extentWriteBytesMin: Infinity };
   const limits = { ...LIMITS, ...never, cycleMoveBytesMax: 4096 };
   const store = await open(newDrive(), { limits, wrap });

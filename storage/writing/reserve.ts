@@ -1,18 +1,18 @@
 /**
- * A file that holds back disk space. When the disk is full, the file is deleted, so that there is room to
- * delete, to trim, and to write what a node needs to go on.
+ * Reserves disk space in a placeholder file. When the disk is full, the file is deleted, so that the node can still
+ * delete and trim logs and write its internal state.
  *
- * A new journal epoch copies all journaled records (journal.ts). So the file is large enough for these, too.
+ * The file also covers the journaled records, because a new journal epoch copies all of them (journal.ts).
  *
- * A start writes a checkpoint beside the two old ones, and Raft may write a snapshot before it takes a deletion. Both grow
- * with the cluster. ⛔ So the file grows with the checkpoint and the vital logs, before the disk is full.
+ * Startup writes a third checkpoint file, and Raft may write a snapshot before it accepts a deletion. Both grow with
+ * the cluster. ⛔ The file therefore grows with the checkpoint and the critical logs, before the disk is full.
  *
- * A part of it is for urgent logs. When they find no room, the file shrinks by this part, once. However much
- * they need, the rest stays for vital logs.
+ * Part of the file is for urgent logs, which need temporary priority. When they run out of space, the file shrinks once
+ * by that part. The remainder is always retained for critical logs.
  *
- * While the file is missing, or smaller than it should be, appends to all other logs are refused, unless
- * the data files have as much free space. This includes the urgent part: what is appended without it could
- * need a recovery that finds no room. A refused append makes the store try to hold the space again.
+ * While the file is missing or undersized, appends to all other logs are rejected, unless the data files have the same
+ * amount of free space. This also applies if only the urgent part is missing, because a later segment recovery might
+ * need it. A rejected append triggers another attempt to reserve the space.
  *
  * @module
  */
@@ -22,49 +22,49 @@ import { isNoSpace } from "./extent_placer.ts";
 import { RESERVE_FILE } from "../layout/mod.ts";
 import { DiskFullError, hasMessages, type RecordBatch } from "../common/mod.ts";
 
-/** Time between two attempts to hold the space again, in milliseconds. */
+/** Minimum interval between attempts to reserve the space, in milliseconds. */
 const RETRY_MS = 500;
 
 /** Bounds of the space for journaled records. The value is `min` times a power of two. */
 const AHEAD_BYTES = { min: 4 * 1024 * 1024, max: 256 * 1024 * 1024 };
 
-/** The space for a checkpoint and a snapshot is this many times their present size. */
+/** Space to reserve for a checkpoint and a snapshot, as a multiple of their current size. */
 const START_BYTES_FACTOR = 1.25;
 
-/** How much space is held back, and for which logs. */
+/** The amount of reserved space, and the logs that may use it. */
 export interface ReserveOptions {
-  /** Size of the file without the parts that grow. A multiple of 4 KiB. Half of it is for a checkpoint and a snapshot. */
+  /** Base size of the file, in bytes. Must be a multiple of 4 KiB. Half of it is for a checkpoint and a snapshot. */
   bytes: number;
   /** Bounds of the space for journaled records. Default: {@link AHEAD_BYTES}. */
   aheadBytes?: { min: number; max: number };
-  /** Whether a log is vital, or its control records are: those may use all of the space. */
+  /** Returns whether a log, or only its control records, is critical and may use all of the reserved space. */
   mayUseReserve: (logName: string, isControl: boolean) => boolean;
-  /** Names of logs that may use additional `bytes` for a while. */
+  /** Additional reserved `bytes`, and the names of the logs that may currently use them. */
   urgent?: { bytes: number; logs: ReadonlySet<string> };
 }
 
-/** All of the reserve, or its urgent part. */
-type ReserveShare = "vital" | "urgent";
+/** The part of the reserved space that an append may use: all of it, or only the urgent part. */
+type ReserveShare = "critical" | "urgent";
 
-/** The reserve of one store. */
+/** Owns the reserve file. The store consults it before appends, and reports disk-full errors to it. */
 export class Reserve {
   readonly #world: Pick<StoreParts, "clock" | "disk" | "files" | "logger">;
   readonly #options: ReserveOptions | null;
-  /** Size of the file; 0 while it does not exist. */
+  /** Size of the file in bytes, or 0 if it does not exist. */
   #heldBytes = 0;
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
-  /** The logs that may use all of the space. Raft's has its last snapshot and all changes since: the next one's bound. */
+  /** The critical logs. The size of Raft's log (the last snapshot plus later changes) bounds the next snapshot. */
   readonly criticalLogs: Set<{ readonly payloadBytes: number }> = new Set();
-  /** There was no room to make the file as large as it should be. */
+  /** Whether the file is below its target size for lack of disk space. */
   #isShort = false;
-  /** Why the file could not be made, if not for lack of space. */
+  /** The error message if the file could not be created for a reason other than lack of space. */
   #reason: string | null = null;
   #isFullLogged = false;
   #work: Promise<void> | null = null;
   #nextTryMs = -Infinity;
 
-  /** Without options nothing is held back, and nothing is refused. */
+  /** With `null` options, no space is reserved and no append is rejected. */
   constructor(
     world: Pick<StoreParts, "clock" | "disk" | "files" | "logger">,
     options: ReserveOptions | null,
@@ -73,55 +73,55 @@ export class Reserve {
     this.#options = options;
   }
 
-  /** Finds the file, or creates it if there is room. `checkpointBytes`: the size of the one that the store has found. */
+  /** Finds the file, or creates it if there is space. `checkpointBytes` is the size of the recovered checkpoint. */
   async begin(checkpointBytes: number): Promise<void> {
     if (this.#options === null) return;
     this.#checkpointBytes ||= checkpointBytes;
     this.#heldBytes = this.#world.files.otherFiles.get(RESERVE_FILE) ?? 0;
-    if (this.#heldBytes < this.#wantedBytes()) await this.#hold();
+    if (this.#heldBytes < this.#targetBytes()) await this.#hold();
   }
 
   /**
-   * Call it before a checkpoint of that size is written. If the file can't grow for it, appends are refused from then on.
+   * Grows the file before a checkpoint of the given size is written. If that fails, later appends are rejected.
    * Returns a promise only if there is work, and never rejects.
    */
   growForCheckpoint(lengthBytes: number): Promise<void> | undefined {
     this.#checkpointBytes = lengthBytes;
-    if (this.#heldBytes === 0 || this.#wantedBytes() <= this.#heldBytes) return undefined;
-    // The pause between attempts applies only after a failure.
+    if (this.#heldBytes === 0 || this.#targetBytes() <= this.#heldBytes) return undefined;
+    // The backoff applies only after a failure.
     if (!this.#isShort && this.#reason === null) this.#nextTryMs = -Infinity;
     this.#maybeHold();
     return this.#work ?? undefined;
   }
 
   /**
-   * ⛔ Call it before work that takes space and can wait. Otherwise that work takes a freed reserve, and no checkpoint fits.
+   * ⛔ Call before deferrable work that uses disk space, which could otherwise consume the space needed for checkpoints.
    *
-   * @throws {DiskFullError} if the file is missing or short, and can't be restored now.
+   * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */
   async mustBeHeld(): Promise<void> {
     if (this.#isHeld) return;
     this.#maybeHold();
     await this.#work;
     if (this.#isHeld) return;
-    throw new DiskFullError("There is no room on disk besides the reserve. Make room first.");
+    throw new DiskFullError("The disk is full except for reserved space. Free disk space.");
   }
 
   get #isHeld(): boolean {
     return this.#options === null || (this.#heldBytes > 0 && !this.#isShort);
   }
 
-  /** Says how many bytes of records are only in the journal now. */
+  /** Updates the size of the records that are only in the journal, and grows the file if necessary. */
   setJournaledBytes(journaledOnlyBytes: number): void {
     this.#journaledOnlyBytes = journaledOnlyBytes;
-    if (this.#heldBytes > 0 && this.#wantedBytes() > this.#heldBytes) this.#maybeHold();
+    if (this.#heldBytes > 0 && this.#targetBytes() > this.#heldBytes) this.#maybeHold();
   }
 
-  #wantedBytes(): number {
+  #targetBytes(): number {
     return this.#criticalBytes() + (this.#options?.urgent?.bytes ?? 0);
   }
 
-  /** Grows in advance: when the disk is full, it is too late. */
+  /** Returns the size of the critical part. It grows in advance, because it cannot grow once the disk is full. */
   #criticalBytes(): number {
     if (this.#options === null) return 0;
     const { min, max } = this.#options.aheadBytes ?? AHEAD_BYTES;
@@ -130,7 +130,7 @@ export class Reserve {
     return this.#options.bytes + aheadBytes + this.#startBytes();
   }
 
-  /** The space for a checkpoint and a snapshot, as far as `bytes` doesn't cover it. It grows in steps. */
+  /** Returns the space for a checkpoint and a snapshot beyond the base size, rounded up to a whole step. */
   #startBytes(): number {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
     let written = this.#checkpointBytes;
@@ -139,67 +139,67 @@ export class Reserve {
     return uncovered <= 0 ? 0 : Math.ceil(uncovered / stepBytes) * stepBytes;
   }
 
-  /** The error for a batch that must leave the remaining space to others; `null` if it may be appended. */
-  refusal(logName: string, batch: RecordBatch): Error | null {
+  /** Returns an error if the batch may not use the remaining space, or `null` if it may be appended. */
+  rejection(logName: string, batch: RecordBatch): Error | null {
     if (this.#options === null || this.#isHeld) return null;
-    // Control records are small, and consumers must be able to go on: a read moves the shared cursor, and readers wait
-    // for the marker of a transaction.
+    // Allow control records, which are small and which consumers depend on: a read advances the shared cursor, and
+    // `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.shareOf(logName, false) !== null) return null;
     const { bytes, urgent } = this.#options;
-    // Short gaps don't count. A large store always has enough of them, and large appends would take the freed reserve.
+    // Ignore small gaps. A large store always has many, but large appends cannot use them and would use the reserve.
     const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startBytes();
     if (this.#world.files.hasCapacityFor(neededBytes)) return null;
     this.#maybeHold();
     if (this.#reason !== null) {
       return new DiskFullError(
-        `No room can be held back on disk (${this.#reason}). Nothing was appended; fix that and try again.`,
+        `Failed to reserve disk space (${this.#reason}). Nothing was appended; fix the cause and retry.`,
       );
     }
     this.#logFull();
     return new DiskFullError(
-      "There is no room on disk. Nothing was appended; make room and try again.",
+      "The disk is full. Nothing was appended; free disk space and retry.",
     );
   }
 
-  /** Waits for `work`. If it finds no room, frees its share of the reserve, so that a retry works. */
+  /** Awaits `work`. On a disk-full error, releases the given part of the reserve so that a retry can succeed. */
   async watch<T>(share: ReserveShare, work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
       if (error instanceof DiskFullError) {
-        if (share === "vital") await this.#giveUp();
-        else await this.#lendToUrgent();
+        if (share === "critical") await this.#releaseAll();
+        else await this.#releaseUrgentPart();
       }
       throw error;
     }
   }
 
-  /** Whether any log is urgent now. */
+  /** Whether any log is currently urgent. */
   get hasUrgent(): boolean {
     return (this.#options?.urgent?.logs.size ?? 0) > 0;
   }
 
-  /** What an append may use of the reserve; `null`: nothing. */
+  /** Returns the part of the reserve that an append may use, or `null` if it may use none. */
   shareOf(logName: string, isControl: boolean): ReserveShare | null {
-    if (this.#options?.mayUseReserve(logName, isControl)) return "vital";
+    if (this.#options?.mayUseReserve(logName, isControl)) return "critical";
     return this.#options?.urgent?.logs.has(logName) ? "urgent" : null;
   }
 
-  /** Resolves when no background work is left. */
+  /** Resolves when all background work has finished. */
   async idle(): Promise<void> {
     await this.#work;
   }
 
-  /** Logs one line until there is room again. */
+  /** Logs the disk-full warning once per incident. */
   #logFull(): void {
     if (this.#isFullLogged) return;
     this.#isFullLogged = true;
-    this.#world.logger.log("warn", "the disk is full: appends are refused until there is room");
+    this.#world.logger.log("warn", "disk is full; rejecting appends until space is freed");
   }
 
   #maybeHold(): void {
     if (this.#work !== null || this.#world.clock.nowMs() < this.#nextTryMs) return;
-    if (this.#options?.urgent?.logs.size) return; // they need the free space now
+    if (this.#options?.urgent?.logs.size) return; // Urgent logs currently need the free space.
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
     this.#work = this.#hold().finally(() => this.#work = null);
   }
@@ -218,8 +218,8 @@ export class Reserve {
 
   async #hold(): Promise<void> {
     try {
-      await this.#resize(this.#wantedBytes()).catch(async (error) => {
-        // If there is no room for the urgent part, hold at least the rest.
+      await this.#resize(this.#targetBytes()).catch(async (error) => {
+        // If the urgent part does not fit, reserve at least the critical part.
         const isUrgentLeft = this.#options?.urgent !== undefined && isNoSpace(error);
         if (isUrgentLeft && this.#heldBytes < this.#criticalBytes()) {
           await this.#resize(this.#criticalBytes());
@@ -228,7 +228,7 @@ export class Reserve {
       });
       this.#isShort = false;
       this.#reason = null;
-      if (this.#isFullLogged) this.#world.logger.log("info", "there is room on disk again");
+      if (this.#isFullLogged) this.#world.logger.log("info", "disk space is available again");
       this.#isFullLogged = false;
     } catch (error) {
       if (this.#heldBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
@@ -237,27 +237,27 @@ export class Reserve {
         this.#reason = null;
         return;
       }
-      // A file that exists keeps its size.
+      // An existing file retains its size.
       this.#reason = (error as Error).message;
-      this.#world.logger.log("warn", "no disk space can be reserved", { reason: this.#reason });
+      this.#world.logger.log("warn", "failed to reserve disk space", { reason: this.#reason });
     }
   }
 
-  /** Frees the part for urgent logs. */
-  async #lendToUrgent(): Promise<void> {
+  /** Releases the urgent part of the reserve. */
+  async #releaseUrgentPart(): Promise<void> {
     await this.#work;
     const criticalBytes = this.#criticalBytes();
     if (this.#heldBytes <= criticalBytes) return;
     this.#isShort = true;
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
     await this.#resize(criticalBytes).catch((error) =>
-      this.#world.logger.log("warn", "the reserve could not be made smaller", {
+      this.#world.logger.log("warn", "failed to shrink the reserve file", {
         reason: error.message,
       })
     );
   }
 
-  async #giveUp(): Promise<void> {
+  async #releaseAll(): Promise<void> {
     await this.#work;
     if (this.#heldBytes === 0) return;
     const bytes = this.#heldBytes;
@@ -266,11 +266,11 @@ export class Reserve {
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
     try {
       await this.#world.disk.remove(RESERVE_FILE);
-      this.#world.logger.log("warn", "the disk is full: the reserved space is used to go on", {
+      this.#world.logger.log("warn", "disk is full; released reserved space for critical writes", {
         bytes,
       });
     } catch (error) {
-      this.#world.logger.log("warn", "the reserve could not be deleted", {
+      this.#world.logger.log("warn", "failed to delete the reserve file", {
         reason: (error as Error).message,
       });
     }

@@ -11,10 +11,10 @@ import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-const RESERVE = { bytes: 64 * KIB, mayUseReserve: (name: string) => name === "vital" };
+const RESERVE = { bytes: 64 * KIB, mayUseReserve: (name: string) => name === "critical" };
 const record = new Uint8Array(3 * KIB);
 
-/** Makes a drive with so much room besides the reserve. `open` opens a store on it. */
+/** Creates a drive with the given free space in addition to the reserve. `open` opens a store on it. */
 function setUp(headroomBytes: number) {
   const clock = new SimClock();
   const random = new SeededRandom("reserve");
@@ -30,28 +30,28 @@ function setUp(headroomBytes: number) {
   return { clock, drive, open, settle };
 }
 
-Deno.test("A full disk accepts appends to vital logs, also after a restart, and all others when there is room", async () => {
+Deno.test("A full disk accepts appends to critical logs, even after a restart, and others once there is space", async () => {
   const { clock, drive, open, settle } = setUp(330 * KIB);
   let store = await open();
   assert.ok(drive.names().includes("reserve"));
-  store.create("vital");
+  store.create("critical");
   store.create("other");
   const append = (name: string) => settle(store.get(name)!.append(batchOf(record)));
   const fill = async () => {
     for (let i = 0; i < 1000; i++) await append("other");
   };
-  await append("vital");
+  await append("critical");
   await assert.rejects(fill(), { name: "DiskFullError" });
   drive.kill();
 
   store = await open();
   await assert.rejects(fill(), { name: "DiskFullError" });
   for (let i = 0; i < 50; i++) {
-    // The first append may find no room; then the reserve is freed.
-    await append("vital").catch(() => append("vital"));
+    // The first append may run out of space, which releases the reserve.
+    await append("critical").catch(() => append("critical"));
   }
   assert.ok(!drive.names().includes("reserve"));
-  await assert.rejects(append("other"), /no room on disk\. Nothing was appended/);
+  await assert.rejects(append("other"), /The disk is full\. Nothing was appended/);
 
   drive.capacityBytes = Infinity;
   await clock.runFor(1000);
@@ -62,7 +62,7 @@ Deno.test("A full disk accepts appends to vital logs, also after a restart, and 
   await settle(store.close());
 });
 
-Deno.test("Filled holes leave room for checkpoints when the reserve is freed", async () => {
+Deno.test("Filled holes leave space for checkpoints when the reserve is released", async () => {
   const fileBytes = { fileBytesMin: 256 * KIB, fileBytesMax: 256 * KIB };
   const options = {
     limits: { ...TINY_LIMITS, ...fileBytes, fileSpareBytes: 32 * KIB, extentBytesMax: 80 * KIB },
@@ -89,19 +89,19 @@ Deno.test("Filled holes leave room for checkpoints when the reserve is freed", a
     await assert.rejects(async () => {
       for (;;) await append("other", 3000);
     }, { name: "DiskFullError" });
-    while (drive.names().includes("reserve")) await append("vital", 600).catch(() => {});
+    while (drive.names().includes("reserve")) await append("critical", 600).catch(() => {});
     await clock.runFor(2000);
-    await append("vital", 600);
+    await append("critical", 600);
     await clock.runFor(100);
     drive.kill();
 
     store = await open();
     await clock.settle(store.delete("other"));
-    await append("vital", 600);
+    await append("critical", 600);
   }
 });
 
-Deno.test("LogStore.delete() makes room on a full disk", async () => {
+Deno.test("LogStore.delete() frees space on a full disk", async () => {
   const { drive, open, settle } = setUp(330 * KIB);
   const store = await open();
   const filled: string[] = [];
@@ -120,7 +120,7 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
   }
   const gone = filled.slice(0, 3);
   for (const name of gone) {
-    // The first delete may find no room; then the reserve is freed.
+    // The first delete may run out of space, which releases the reserve.
     await settle(store.delete(name)).catch(() => settle(store.delete(name)));
   }
   await append();
@@ -130,13 +130,13 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
   assert.ok(names.includes("again") && names.includes(filled[3]!));
 });
 
-Deno.test("Reserve.refusal() says that the disk is full only if it is", async () => {
+Deno.test("Reserve.rejection() reports a full disk only if the disk is full", async () => {
   const clock = new SimClock();
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
   const files = fake<DataFiles>({ hasCapacityFor: () => false, otherFiles: new Map() });
   const world = { disk: drive.mount(), clock, logger: silentLogger, files };
   const reserve = new Reserve(world, RESERVE);
-  const refusal = () => reserve.refusal("other", batchOf(record));
+  const rejection = () => reserve.rejection("other", batchOf(record));
   const journaledOnlyBytes = 8 * MIB;
   const cover = async (bytes: number) => {
     await clock.runFor(1000);
@@ -146,34 +146,34 @@ Deno.test("Reserve.refusal() says that the disk is full only if it is", async ()
 
   drive.fail({ op: "open", code: "Other", file: "reserve" });
   await clock.settle(reserve.begin(0));
-  assert.match(refusal()!.message, /No room can be held back on disk \(Can't open reserve: Other/);
+  assert.match(rejection()!.message, /Failed to reserve disk space \(Can't open reserve: Other/);
   await clock.settle(reserve.idle());
-  assert.equal(refusal(), null, "it was tried again");
+  assert.equal(rejection(), null, "it was tried again");
 
   drive.fail({ op: "allocate", code: "Io", file: "reserve" });
   await cover(journaledOnlyBytes);
   assert.equal(drive.clearFaults(), 0, "it tried to grow");
-  assert.equal(refusal(), null, "the file keeps its size");
+  assert.equal(rejection(), null, "the file keeps its size");
 
   drive.fail({ op: "allocate", code: "NoSpace", file: "reserve" });
   await cover(journaledOnlyBytes);
-  assert.match(refusal()!.message, /^There is no room on disk/);
+  assert.match(rejection()!.message, /^The disk is full/);
   const end = new RecordBatchBuilder();
   end.add(record, 0, 1, "control");
   end.addBatch(record, { messages: 1, timestampMs: 0, isBlank: true });
-  assert.equal(reserve.refusal("other", end), null, "the end of a transaction passes");
+  assert.equal(reserve.rejection("other", end), null, "the end of a transaction passes");
   await cover(journaledOnlyBytes);
-  assert.equal(refusal(), null);
+  assert.equal(rejection(), null);
 });
 
-Deno.test("Urgent logs get their part of the reserve, and vital logs the rest", async () => {
+Deno.test("Urgent logs get their part of the reserve, and critical logs get the remainder", async () => {
   const logs = new Set<string>();
   const reserve = { ...RESERVE, urgent: { bytes: 200 * KIB, logs } };
   const { clock, drive, store } = await simulatedStore("urgent", { reserve });
   drive.capacityBytes = 5 * MIB;
-  for (const name of ["vital", "other", "urgent"]) store.create(name);
+  for (const name of ["critical", "other", "urgent"]) store.create(name);
   const append = (name: string) => clock.settle(store.get(name)!.append(batchOf(record)));
-  /** Returns how many appends were accepted. */
+  /** Returns the number of accepted appends. */
   const fill = async (name: string) => {
     for (let count = 0, refusals = 0;; count++) {
       while (!await append(name).then(() => true, () => false)) if (++refusals > 3) return count;
@@ -187,17 +187,17 @@ Deno.test("Urgent logs get their part of the reserve, and vital logs the rest", 
   assert.ok(await fill("urgent") >= 50);
   logs.delete("urgent");
   assert.equal(before - heldBytes(), 200 * KIB);
-  // Less room than the urgent part is no room: the next urgent log needs all of it.
+  // Less space than the urgent part counts as full, because the next urgent log needs all of it.
   for (let round = 0; round < 3; round++) {
     assert.equal(await fill("other"), 0);
     drive.capacityBytes += 50 * KIB;
     await clock.runFor(1000);
   }
-  assert.ok(await fill("vital") > 1000);
+  assert.ok(await fill("critical") > 1000);
   assert.equal(heldBytes(), 0);
 });
 
-Deno.test("The smallest data file leaves room for a restart and a deletion", async () => {
+Deno.test("The smallest data file leaves space for a restart and a deletion", async () => {
   const options = {
     limits: {
       ...TINY_LIMITS,
@@ -219,19 +219,19 @@ Deno.test("The smallest data file leaves room for a restart and a deletion", asy
     for (let log = 0; log < 60; log++) {
       await append(`gone${log}`, 24_000);
       await append(`kept${log}`, 2100);
-      await append("vital", 50);
+      await append("critical", 50);
     }
     drive.capacityBytes = drive.usedBytes + headroomBytes;
     await assert.rejects(async () => {
       for (;;) await append("other", 3000);
     }, { name: "DiskFullError" });
-    for (let count = 0; count < 30; count++) await append("vital", 600).catch(() => {});
+    for (let count = 0; count < 30; count++) await append("critical", 600).catch(() => {});
     drive.kill();
 
     store = await open();
-    // The first attempt may find no room. It frees the reserve then.
+    // The first attempt may run out of space, which releases the reserve.
     await clock.settle(store.delete("other")).catch(() => clock.settle(store.delete("other")));
-    await append("vital", 100).catch(() => append("vital", 100));
+    await append("critical", 100).catch(() => append("critical", 100));
   }
 });
 
@@ -253,32 +253,33 @@ Deno.test("The reserve grows with the checkpoint, so a restart on a full disk ca
   drive.capacityBytes = drive.usedBytes;
 
   store = await open();
-  const vital = store.create("vital"), append = () => clock.settle(vital.append(batchOf(record)));
-  // The first append finds no room, and frees the reserve.
+  const critical = store.create("critical"),
+    append = () => clock.settle(critical.append(batchOf(record)));
+  // The first append runs out of space, which releases the reserve.
   await assert.doesNotReject(append().catch(append));
   await clock.settle(store.delete("other"));
 });
 
-Deno.test("The reserve grows with the vital logs, and refuses other appends if it can't", async () => {
+Deno.test("The reserve grows with the critical logs, and rejects other appends if it cannot", async () => {
   const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
   const { clock, drive, store } = await simulatedStore("reserve", { reserve });
-  const vital = store.create("vital"), other = store.create("other");
+  const critical = store.create("critical"), other = store.create("other");
   const grow = async () => {
     for (let i = 0; i < 50; i++) {
       await clock.runFor(1000);
-      await clock.settle(vital.append(batchOf(record)));
+      await clock.settle(critical.append(batchOf(record)));
     }
     await clock.runFor(1000);
   };
   await grow();
-  assert.ok(drive.copyFile("reserve").length >= RESERVE.bytes / 2 + 1.25 * vital.payloadBytes);
+  assert.ok(drive.copyFile("reserve").length >= RESERVE.bytes / 2 + 1.25 * critical.payloadBytes);
   drive.fail({ op: "allocate", code: "NoSpace", file: "reserve", times: 1000 });
   await grow();
   await assert.rejects(clock.settle(other.append(batchOf(record))), { name: "DiskFullError" });
   await clock.settle(store.delete("other"));
 });
 
-Deno.test("The cold list takes none of a freed reserve, so a restart on a full disk can delete", async () => {
+Deno.test("The cold list does not use a released reserve, so a restart on a full disk can delete", async () => {
   const clock = new SimClock(), random = new SeededRandom("reserve");
   const drive = new SimDrive({ clock, random });
   const reserve = { ...RESERVE, aheadBytes: { min: 16 * KIB, max: 16 * KIB } };
@@ -289,9 +290,9 @@ Deno.test("The cold list takes none of a freed reserve, so a restart on a full d
   };
   let store = await open();
   const appendVital = () => {
-    const vital = store.get("vital") ?? store.create("vital");
-    const append = () => clock.settle(vital.append(batchOf(record)));
-    // The first append may find no room. It frees the reserve then.
+    const critical = store.get("critical") ?? store.create("critical");
+    const append = () => clock.settle(critical.append(batchOf(record)));
+    // The first append may run out of space, which releases the reserve.
     return append().catch(append);
   };
   const names = Array.from({ length: 400 }, (_, index) => `${index}`.padEnd(500, "-"));
@@ -301,7 +302,7 @@ Deno.test("The cold list takes none of a freed reserve, so a restart on a full d
   };
   for (const name of names) store.create(name);
   await clock.settle(store.close());
-  // This frees the journal. Otherwise its file would make room later.
+  // This frees the journal now. Otherwise its file would free space later.
   store = await open();
   await clock.settle(store.erase());
   await clock.settle(store.close());

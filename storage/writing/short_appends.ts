@@ -1,7 +1,7 @@
 /**
- * The appends of a cycle that are short, and the only ones of their logs. With thousands of logs nearly all are like that.
- * They go to the journal, so they need no room for a frame's header, and no piece (staging.ts): they lie side by side in one
- * buffer, and each has a row of numbers.
+ * Buffers each small append that is its log's only append in a cycle, which is the common case with thousands of logs.
+ * These appends go to the journal, so they need neither header space nor a staged frame (staging.ts). They are stored
+ * contiguously in one buffer, and each is described by a row in a typed array.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import { asU32 } from "../../world/mod.ts";
 import type { RecordBatch } from "../common/mod.ts";
 import { type BufferedRecords, Chunk } from "./staging.ts";
 
-/** A longer append gets a piece. */
+/** Maximum size of a short append, in bytes. Larger appends are staged as frames. */
 export const SHORT_APPEND_BYTES_MAX = 2048;
 
 const START = 0, END = 1, COUNT = 2, ENTRIES = 3, PAYLOAD = 4, FIELDS = 5;
-/** The first buffer, and the largest one that is kept for the next cycle. */
+/** Initial buffer size, and the maximum size that is retained for the next cycle, in bytes. */
 const BYTES_MIN = 4096, KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
-/** By the index that the log has in the cycle. Its fields are those of the append that was last asked for. */
+/** A cycle's short appends, by their log's index in the cycle. The fields describe the append that `at` selected. */
 export class ShortAppends implements BufferedRecords {
   chunk: Chunk = new Chunk(new Uint8Array(BYTES_MIN));
   bodyStart = 0;
@@ -27,7 +27,7 @@ export class ShortAppends implements BufferedRecords {
   payloadBytes = 0;
   #rows = new Uint32Array(FIELDS);
 
-  /** Copies a batch with so many payload bytes. */
+  /** Copies a batch into the buffer. */
   set(index: number, { bytes, count, entryCount }: RecordBatch, payloadBytes: number): void {
     const start = this.chunk.used, end = start + bytes.length, row = index * FIELDS;
     if (end > this.chunk.bytes.length) this.#growBuffer(2 * end);
@@ -42,7 +42,7 @@ export class ShortAppends implements BufferedRecords {
     rows[row + PAYLOAD] = asU32(payloadBytes);
   }
 
-  /** ⚠ The result is valid until the next call. */
+  /** Selects an append. ⚠ The result is valid only until the next call. */
   at(index: number): this {
     const rows = this.#rows, row = index * FIELDS;
     this.bodyStart = rows[row + START]!;
@@ -53,7 +53,7 @@ export class ShortAppends implements BufferedRecords {
     return this;
   }
 
-  /** An append gets a lower index. */
+  /** Moves an append to a lower index. */
   move(from: number, to: number): void {
     this.#rows.copyWithin(to * FIELDS, from * FIELDS, (from + 1) * FIELDS);
   }

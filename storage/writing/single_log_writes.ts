@@ -1,10 +1,10 @@
 /**
- * The commits of a busy log that has the store to itself: one write to its extents, and one sync. Through the journal it
- * would be written twice, and the moves and checkpoints would delay one commit in fifty by milliseconds.
+ * A fast path for a store with only one busy log: each commit is one write to that log's extents and one sync. Using
+ * the journal would write the data twice, and moves and checkpoints would delay one commit in fifty by milliseconds.
  *
- * In whole blocks such a write bypasses the page cache, which makes the commit a third shorter. So the log's last block is
- * written again, with more frames in it, as the journal's is (`journal_buffer.ts`). A log that somebody reads is written
- * through the cache: otherwise its readers would fetch from the disk what was in memory a moment ago.
+ * Whole-block writes bypass the page cache, which reduces commit latency by a third. The log's last block is therefore
+ * rewritten with more frames, like the journal's (`journal_buffer.ts`). A recently read log is written through the page
+ * cache instead, so that its consumers do not have to read new data from disk.
  *
  * @module
  */
@@ -15,22 +15,22 @@ import type { LogState } from "./log_state.ts";
 import { alignBlock } from "./staging.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
-/** A log goes back to the journal at this part of the bytes with which it left. Each change needs a write to both. */
+/** Hysteresis: a log returns to the journal below this fraction of the threshold. Each switch costs an extra write. */
 const STAY_SHARE = 1 / 2;
-/** So many times those bytes are counted at most: after five cycles with other logs, it is back in the journal. */
+/** Cap on the counted bytes, as a multiple of the threshold. Five cycles with other logs then end the fast path. */
 const COUNTED_MAX = 16;
-/** Its zeroes ahead are this part of the journal's. The journal uses its space again, but a log needs them all the time. */
+/** Zero-fill size relative to the journal's. It is smaller, because a log always writes to new space. */
 const ZEROES_SHARE = 1 / 8;
 
-/** One per store. */
+/** Detects single-log workloads, and block-aligns their writes. Owned by the cycle layout. */
 export class SingleLogWrites {
   readonly #limits: StorageLimits;
-  /** The log that was alone lately, and the bytes of those cycles. A cycle with another log halves them. */
+  /** The log of the recent single-log cycles, and their total bytes. A cycle with another log halves the total. */
   #log: LogState | null = null;
-  #aloneBytes = 0;
-  /** What the last write has put into the block in which its frames end. */
+  #singleLogBytes = 0;
+  /** A copy of the partial block at the end of the last write. */
   readonly #block = new Uint8Array(DIRECT_BLOCK_BYTES);
-  /** Where they end, and how often the log had been cut or trimmed. `null`: {@link #block} has nothing. */
+  /** Location of that write's end, and the log's `changes` at the time. `null` if {@link #block} is invalid. */
   #extent: Extent | null = null;
   #endBytes = 0;
   #changes = 0;
@@ -39,24 +39,24 @@ export class SingleLogWrites {
     this.#limits = limits;
   }
 
-  /** Whether a cycle writes to the extents of its only log. Call it once for each. `null`: it has several logs. */
-  takes(log: LogState | null, bytes: number): boolean {
+  /** Returns whether a cycle uses the fast path. Call it once per cycle, with `null` if the cycle has several logs. */
+  accepts(log: LogState | null, bytes: number): boolean {
     const { singleLogBytesMin } = this.#limits;
     const stayBytes = STAY_SHARE * singleLogBytesMin;
     if (log !== this.#log) {
-      this.#aloneBytes /= 2;
-      if (this.#aloneBytes >= stayBytes) return false;
+      this.#singleLogBytes /= 2;
+      if (this.#singleLogBytes >= stayBytes) return false;
       this.#log = log;
-      this.#aloneBytes = 0;
+      this.#singleLogBytes = 0;
     }
     if (log === null) return false;
-    this.#aloneBytes = Math.min(this.#aloneBytes + bytes, COUNTED_MAX * singleLogBytesMin);
-    return this.#aloneBytes >= (log.writesToExtents ? stayBytes : singleLogBytesMin);
+    this.#singleLogBytes = Math.min(this.#singleLogBytes + bytes, COUNTED_MAX * singleLogBytesMin);
+    return this.#singleLogBytes >= (log.writesToExtents ? stayBytes : singleLogBytesMin);
   }
 
   /**
-   * Makes whole blocks of a cycle's only write, if it can. The writes end with the log's newest frame and the zeroes behind
-   * it. ⛔ Their buffers must have nothing else that is needed.
+   * Extends a cycle's only write to whole blocks, if possible. The writes must end with the log's newest frame and its
+   * terminating zeroes. ⛔ Their buffers must contain no other live data.
    */
   widen(log: LogState, writes: readonly DiskWrite[]): void {
     const extent = log.tail!, write = writes.at(-1)!;
@@ -78,21 +78,21 @@ export class SingleLogWrites {
       buffer.set(this.#block.subarray(0, lead), write.bufferOffset);
       buffer.fill(0, bufferOffset + length, end);
     }
-    // ⛔ Behind the last one of several writes, the buffer may have the frames of another one.
+    // ⛔ With several writes, the buffer after the last write may contain the frames of another write.
     if (writes.length === 1 && log.durability === "each") {
       zeroAhead(extent, write, ZEROES_SHARE * this.#limits.zeroAheadBytes);
     }
     const framesEnd = bufferOffset + extent.laidOutBytes - startBytes;
     const blockAt = framesEnd - extent.laidOutBytes % DIRECT_BLOCK_BYTES;
-    if (isRead || blockAt < write.bufferOffset) return this.forget();
+    if (isRead || blockAt < write.bufferOffset) return this.invalidate();
     this.#block.set(buffer.subarray(blockAt, framesEnd));
     this.#extent = extent;
     this.#endBytes = extent.laidOutBytes;
     this.#changes = log.changes;
   }
 
-  /** ⛔ Call it when a write was given up: other frames may end at the same place later. */
-  forget(): void {
+  /** ⛔ Invalidates the cached block. Call it after an aborted write, because other frames may later end there. */
+  invalidate(): void {
     this.#extent = null;
   }
 }

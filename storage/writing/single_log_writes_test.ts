@@ -24,7 +24,7 @@ const LIMITS = {
   checkpointEveryBytes: 8192 * KIB,
 };
 
-/** A log that has begun to write to its extents, and the writes of each commit since then. */
+/** A log that has switched to writing to its extents, and the writes of each commit since then. */
 async function newScene(changed: Partial<StorageLimits> = {}) {
   const limits = { ...LIMITS, ...changed };
   const commits: DiskWrite[][] = [];
@@ -61,7 +61,7 @@ function bypassesCache(writes: DiskWrite[]): boolean {
   return !throughCache && (bufferOffset | fileOffset | length) % DIRECT_BLOCK_BYTES === 0;
 }
 
-Deno.test("LogStore writes the large appends of a lone log once, in whole blocks", async () => {
+Deno.test("LogStore writes the large appends of a single log once, in whole blocks", async () => {
   const { commits, append, mustSurvivePowerLoss } = await newScene();
   let appended = 0;
   for (let bytes = 1100; bytes < 15_000; bytes += 333) {
@@ -74,23 +74,23 @@ Deno.test("LogStore writes the large appends of a lone log once, in whole blocks
   await mustSurvivePowerLoss();
 });
 
-Deno.test("LogStore writes a lone log through the cache for a while after a read", async () => {
+Deno.test("LogStore writes a single log through the page cache for a while after a read", async () => {
   const { log, commits, append, mustSurvivePowerLoss } = await newScene();
   await log.read(0, { maxBytes: 0 });
   for (let index = 0; index < 6; index++) await append(5000);
-  // The fourth one lacks the beginning of its block.
+  // For the fourth write, the start of its block is not cached.
   assert.deepEqual(commits.map(bypassesCache), [false, false, false, false, true, true]);
   await mustSurvivePowerLoss();
 });
 
-Deno.test("LogStore goes on writing past the cache after Log.locate()", async () => {
+Deno.test("LogStore continues to bypass the page cache after Log.locate()", async () => {
   const { log, commits, append } = await newScene();
   await log.locate(0, 1);
   for (let index = 0; index < 3; index++) await append(5000);
   assert.deepEqual(commits.slice(1).map(bypassesCache), [true, true]);
 });
 
-Deno.test("LogStore keeps a log's last block while it changes between journal and extents", async () => {
+Deno.test("LogStore preserves a log's last block when it switches between journal and extents", async () => {
   const { store, append, mustSurvivePowerLoss } = await newScene();
   const other = store.create("other");
   for (let round = 0; round < 8; round++) {
@@ -114,7 +114,7 @@ Deno.test("LogStore never writes the last block of one log into another one", as
   await mustSurvivePowerLoss();
 });
 
-Deno.test("LogStore writes the small appends of a lone log once, on zeroes that few commits write", async () => {
+Deno.test("LogStore writes the small appends of a single log once, and rarely zero-fills", async () => {
   const { commits, append, mustSurvivePowerLoss } = await newScene({ zeroAheadBytes: 512 * KIB });
   for (let index = 0; index < 500; index++) await append(300);
   assert(commits.every(bypassesCache));
@@ -122,12 +122,12 @@ Deno.test("LogStore writes the small appends of a lone log once, on zeroes that 
   const firstWrites = ends.filter((end, index) =>
     index > 200 && end > Math.max(...ends.slice(0, index))
   );
-  // Without zeroes there is one for each block.
+  // Without zero-filling, there would be one per block.
   assert(firstWrites.length <= 3, `new space was reached at ${firstWrites}`);
   await mustSurvivePowerLoss();
 });
 
-Deno.test("LogStore leaves small appends in the journal while logs take turns", async () => {
+Deno.test("LogStore keeps small appends in the journal while logs alternate", async () => {
   const { store, commits, append } = await newScene();
   const other = store.create("other");
   for (let index = 0; index < 60; index++) {
@@ -135,17 +135,17 @@ Deno.test("LogStore leaves small appends in the journal while logs take turns", 
     await append(200);
     await append(200, other);
   }
-  // The journal is written in order.
+  // The journal is written sequentially.
   const starts = commits.flatMap((writes) => writes.map((write) => write.fileOffset));
   assert.deepEqual(starts, starts.toSorted((first, second) => first - second));
 });
 
-Deno.test("LogStore writes no zeroes beyond the extent of a lone log", async () => {
+Deno.test("LogStore writes no zeroes beyond the extent of a single log", async () => {
   const small = { extentBytesMin: 48 * KIB, extentBytesMax: 48 * KIB, zeroAheadBytes: 512 * KIB };
   const { store, append, mustSurvivePowerLoss } = await newScene(small);
   const other = store.create("other");
   for (let round = 0; round < 3; round++) {
-    // These get no zeroes. Each begins an extent, and the other log's is behind the first one.
+    // These are not zero-filled. Each starts an extent, and the other log's extent follows the first one.
     await append(40 * KIB);
     await append(40 * KIB, other);
     for (let index = 0; index < 4; index++) await append(500);
@@ -154,7 +154,7 @@ Deno.test("LogStore writes no zeroes beyond the extent of a lone log", async () 
   await mustSurvivePowerLoss();
 });
 
-Deno.test("SingleLogWrites.widen() puts no zeroes over another write in the same buffer", () => {
+Deno.test("SingleLogWrites.widen() does not zero another write in the same buffer", () => {
   const file = new DataFile(1, { name: "data", handle: -1, sizeBytes: 1024 * KIB });
   const epoch = { number: 1, nextGeneration: 1 };
   const range = { file, start: 0, length: 512 * KIB };
@@ -162,7 +162,7 @@ Deno.test("SingleLogWrites.widen() puts no zeroes over another write in the same
   const tail = emptyExtent(range, epoch, { first, isFresh: true });
   const log = { tail, durability: "each", cachedWrites: 0, changes: 0 } as LogState;
   const buffer = new Uint8Array(64 * KIB).fill(1);
-  // Small pieces are joined at the buffer's end, so a later frame may lie before them.
+  // Small frames are merged at the buffer's end, so a later frame may precede them.
   const writes = [
     { file: file.disk!, buffer, bufferOffset: 2000, fileOffset: 0, length: 1000 },
     { file: file.disk!, buffer, bufferOffset: 0, fileOffset: 1000, length: 1000 },

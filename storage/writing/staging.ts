@@ -1,6 +1,6 @@
 /**
- * Buffers in which appended bytes wait for their cycle. The batches of one log are adjacent, with room for
- * a frame header before them. So most bytes are copied only once before they go to disk.
+ * Buffers appended data until its cycle is written. A log's batches are stored contiguously, with headroom for a frame
+ * header, so most data is copied only once on its way to disk.
  *
  * @module
  */
@@ -22,18 +22,18 @@ import {
   RecordReader,
 } from "../common/mod.ts";
 
-/** Ranges up to this length are copied word by word: a view of the source would cost more than that. */
+/** Ranges up to this many bytes are copied word by word, which is cheaper than creating a view of the source. */
 const SHORT_BYTES = 256;
 
-/** One staging buffer. */
+/** A reference-counted staging buffer. */
 export class Chunk implements FrameBuffer {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   /** Bytes in use, a multiple of 8. */
   used = 0;
-  /** Number of holders: see {@link ChunkPool.release}. */
+  /** Reference count. See {@link ChunkPool.release}. */
   references = 0;
-  /** Allocated by the pool, which can reuse it. */
+  /** Whether the pool allocated this buffer and can reuse it. */
   isPooled = false;
 
   constructor(bytes: Uint8Array) {
@@ -47,7 +47,7 @@ export class Chunk implements FrameBuffer {
       return this.bytes.set(source.bytes.subarray(start, end), at);
     }
     const to = this.view, from = source.view;
-    // The compiler makes no BigInt of these.
+    // V8 optimizes this loop so that it allocates no BigInts.
     for (; start + 8 <= end; start += 8, at += 8) {
       to.setBigInt64(at, from.getBigInt64(start, true), true);
     }
@@ -55,7 +55,7 @@ export class Chunk implements FrameBuffer {
   }
 }
 
-/** Staging buffers that wait for reuse. */
+/** A pool of staging buffers, shared by the cycles, the journal and the record mover. */
 export class ChunkPool {
   readonly limits: StorageLimits;
   readonly #disk: Pick<Disk, "newBuffer" | "copyToBuffer">;
@@ -66,7 +66,7 @@ export class ChunkPool {
     this.limits = limits;
   }
 
-  /** An unused buffer with room for at least `bytes`. */
+  /** Returns an empty buffer with a capacity of at least `bytes`. */
   take(bytes: number): Chunk {
     const { chunkBytes } = this.limits;
     const idle = bytes <= chunkBytes ? this.#idle.pop() : undefined;
@@ -76,19 +76,19 @@ export class ChunkPool {
     return chunk;
   }
 
-  /** Copies bytes from elsewhere to the end of a piece. */
-  extend(piece: Piece, bytes: Uint8Array): void {
-    if (this.#disk.copyToBuffer === undefined) piece.chunk.bytes.set(bytes, piece.end);
-    else this.#disk.copyToBuffer(piece.chunk.bytes, piece.end, bytes);
-    piece.end += bytes.length;
+  /** Copies external bytes to the end of a staged frame. */
+  extend(staged: StagedFrame, bytes: Uint8Array): void {
+    if (this.#disk.copyToBuffer === undefined) staged.chunk.bytes.set(bytes, staged.end);
+    else this.#disk.copyToBuffer(staged.chunk.bytes, staged.end, bytes);
+    staged.end += bytes.length;
   }
 
-  /** Removes one holder. After the last one the buffer can be reused. */
+  /** Drops one reference. When none remain, the buffer returns to the pool. */
   release(chunk: Chunk): void {
     chunk.references--;
-    assert(chunk.references >= 0, "a buffer is released once by each holder");
+    assert(chunk.references >= 0, "a buffer's reference count is never negative");
     if (chunk.references > 0) return;
-    // Buffers made for one large batch are not kept.
+    // Oversized buffers, allocated for a single large batch, are not pooled.
     const keeps = chunk.isPooled && chunk.bytes.length === this.limits.chunkBytes &&
       this.#idle.length < this.limits.chunksPooled;
     if (!keeps) return;
@@ -97,7 +97,7 @@ export class ChunkPool {
   }
 }
 
-/** Whole records of one log in a buffer: a {@link Piece}, a short append, or records that are in the journal. */
+/** Complete records of one log in a buffer: a {@link StagedFrame}, a short append, or journaled records. */
 export interface BufferedRecords {
   readonly chunk: Chunk;
   readonly bodyStart: number;
@@ -107,40 +107,40 @@ export interface BufferedRecords {
   readonly payloadBytes: number;
 }
 
-/** The bytes of all these records. */
+/** Returns the total size of the records, in bytes. */
 export function bodyBytesOf(parts: readonly BufferedRecords[]): number {
   let bytes = 0;
   for (const { bodyStart, end } of parts) bytes += end - bodyStart;
   return bytes;
 }
 
-/** The positions of all these records. */
-export function fetchOffsets(parts: readonly BufferedRecords[]): number {
+/** Returns the total number of positions in the records. */
+export function positionsOf(parts: readonly BufferedRecords[]): number {
   let positions = 0;
   for (const { count } of parts) positions += count;
   return positions;
 }
 
-/** Adjacent batches of one log in one buffer. They will be one frame. Pieces are reused. */
-export class Piece {
+/** Contiguous batches of one log in a staging buffer, which will form one frame. Instances are pooled. */
+export class StagedFrame {
   chunk: Chunk;
-  /** Where the room for the header begins. The body follows it. */
+  /** Buffer offset of the headroom for the frame header. The body follows it. */
   start = 0;
-  /** Where the body ends. */
+  /** Buffer offset of the body's end. */
   end = 0;
   count = 0;
   entryCount = 0;
   payloadBytes = 0;
-  /** Its last batch continues in the next piece. */
+  /** Whether its last append continues in the next frame. */
   isContinued = false;
-  /** No other piece uses the rest of its last block in the buffer. */
+  /** Whether the remainder of its last block in the buffer is reserved for it. */
   ownsBlock = false;
 
   constructor(chunk: Chunk) {
     this.chunk = chunk;
   }
 
-  /** Makes it an empty piece. */
+  /** Reinitializes it as an empty frame at `start`. */
   reset(chunk: Chunk, start: number): void {
     this.chunk = chunk;
     this.start = start;
@@ -157,107 +157,107 @@ export class Piece {
   }
 }
 
-/** Something that has pieces in a cycle: a log. */
-export interface PieceOwner {
-  /** Pieces in the cycle that is being filled, in order; {@link NO_PIECES} while there are none. */
-  pieces: readonly Piece[];
+/** An owner of staged frames, usually a log. */
+export interface FrameOwner {
+  /** Its frames in the cycle that is being filled, in order. {@link NO_STAGED_FRAMES} if there are none. */
+  stagedFrames: readonly StagedFrame[];
   /**
-   * The place within a block of the file at which its next frame will start. The pieces are then aligned
-   * like the file's blocks, so that the disk can write them without a copy. −1: the pieces go elsewhere.
+   * Offset within a file block at which the owner's next frame will start, or -1 if its data goes to the journal.
+   * Staged frames get the same block alignment as the file, so that the disk can write them without a copy.
    */
   readonly blockOffset: number;
 }
 
-/** Shared by all owners without pieces. */
-export const NO_PIECES: readonly Piece[] = Object.freeze([]);
+/** The empty list, shared by all owners without staged frames. */
+export const NO_STAGED_FRAMES: readonly StagedFrame[] = Object.freeze([]);
 
-/** Number of pieces and of lists kept for later cycles. */
+/** Maximum number of frame lists that are pooled, with their frames, for later cycles. */
 const SPARES_MAX = 16 * 1024;
 
-/** The bytes of one cycle. */
+/** Owns the staging buffers of one cycle or move, and groups their batches into frames. */
 export class Staging {
   readonly chunks: Chunk[] = [];
   readonly #pool: ChunkPool;
   readonly #limits: StorageLimits;
   #chunk: Chunk | null = null;
-  /** The newest piece: the only one that can grow. */
-  #open: Piece | null = null;
-  #openOwner: PieceOwner | null = null;
-  /** Where the next piece begins within its block; −1: anywhere. */
+  /** The newest staged frame, which is the only one that can grow. */
+  #open: StagedFrame | null = null;
+  #openOwner: FrameOwner | null = null;
+  /** Required offset of the next frame within its block, or -1 if any offset is allowed. */
   #lead = -1;
-  readonly #spareLists: Piece[][] = [];
+  readonly #spareLists: StagedFrame[][] = [];
   readonly #noChunk = new Chunk(new Uint8Array(0));
-  readonly #sparePieces: Piece[] = [];
+  readonly #spareFrames: StagedFrame[] = [];
 
   constructor(pool: ChunkPool) {
     this.#pool = pool;
     this.#limits = pool.limits;
   }
 
-  /** Copies a batch, with so many payload bytes, to the end of the owner's pieces. */
-  add(owner: PieceOwner, batch: RecordBatch, payloadBytes: number): void {
+  /** Copies a batch to the end of the owner's staged frames. */
+  add(owner: FrameOwner, batch: RecordBatch, payloadBytes: number): void {
     const { bytes, count, entryCount } = batch;
     if (!this.#isOneFrame(bytes.length, count) && count > 1) return this.#addLarge(owner, batch);
-    const piece = this.#pieceFor(owner, bytes.length, count);
-    this.#pool.extend(piece, bytes);
-    piece.count += count;
-    piece.entryCount += entryCount;
-    piece.payloadBytes += payloadBytes;
+    const staged = this.#frameFor(owner, bytes.length, count);
+    this.#pool.extend(staged, bytes);
+    staged.count += count;
+    staged.entryCount += entryCount;
+    staged.payloadBytes += payloadBytes;
   }
 
-  /** The same for records that are in a buffer already. */
-  addBuffered(owner: PieceOwner, records: BufferedRecords): void {
+  /** Like {@link add}, for records that are already in a staging buffer. */
+  addBuffered(owner: FrameOwner, records: BufferedRecords): void {
     const { chunk, bodyStart, end, count, entryCount, payloadBytes } = records;
     const length = end - bodyStart;
     if (!this.#isOneFrame(length, count)) {
       const bytes = chunk.bytes.subarray(bodyStart, end);
       return this.add(owner, { bytes, count, entryCount }, payloadBytes);
     }
-    const piece = this.#pieceFor(owner, length, count);
-    piece.chunk.copy(piece.end, chunk, bodyStart, end);
-    piece.end += length;
-    piece.count += count;
-    piece.entryCount += entryCount;
-    piece.payloadBytes += payloadBytes;
+    const staged = this.#frameFor(owner, length, count);
+    staged.chunk.copy(staged.end, chunk, bodyStart, end);
+    staged.end += length;
+    staged.count += count;
+    staged.entryCount += entryCount;
+    staged.payloadBytes += payloadBytes;
   }
 
-  /** Copies a part of a large batch to a piece of its own. */
+  /** Copies one part of a multi-frame append into a separate frame. */
   addPart(
-    owner: PieceOwner,
+    owner: FrameOwner,
     part: RecordBatch & { payloadBytes: number; isContinued: boolean },
   ): void {
-    const piece = this.#begin(owner, part.bytes.length);
-    this.#pool.extend(piece, part.bytes);
-    piece.count = part.count;
-    piece.entryCount = part.entryCount;
-    piece.payloadBytes = part.payloadBytes;
-    piece.isContinued = part.isContinued;
+    const staged = this.#begin(owner, part.bytes.length);
+    this.#pool.extend(staged, part.bytes);
+    staged.count = part.count;
+    staged.entryCount = part.entryCount;
+    staged.payloadBytes = part.payloadBytes;
+    staged.isContinued = part.isContinued;
   }
 
-  /** Merges small pieces that are not adjacent, so that a log has few frames in a cycle. */
-  gather(owner: PieceOwner): void {
-    const { pieces } = owner;
-    if (pieces.length < 2) return;
-    const merged: Piece[] = [];
-    for (const piece of pieces) {
+  /** Merges an owner's small, non-contiguous frames, to minimize the number of frames per cycle. */
+  gather(owner: FrameOwner): void {
+    const { stagedFrames } = owner;
+    if (stagedFrames.length < 2) return;
+    const merged: StagedFrame[] = [];
+    for (const staged of stagedFrames) {
       const last = merged.at(-1);
-      const joins = last !== undefined && !last.isContinued && !piece.isContinued &&
-        this.#isOneFrame(last.bodyBytes + piece.bodyBytes, last.count + piece.count);
-      if (joins) merged[merged.length - 1] = this.#join(last, piece);
-      else merged.push(piece);
+      const joins = last !== undefined && !last.isContinued && !staged.isContinued &&
+        this.#isOneFrame(last.bodyBytes + staged.bodyBytes, last.count + staged.count);
+      if (joins) merged[merged.length - 1] = this.#join(last, staged);
+      else merged.push(staged);
     }
-    owner.pieces = merged;
+    owner.stagedFrames = merged;
   }
 
-  /** Ends the newest piece, because its owner no longer needs it. */
+  /** Closes the newest frame to further appends. */
   closeOpen(): void {
     this.#close();
     this.#open = this.#openOwner = null;
-    // The next piece may be another log's: keep room for the terminating zeroes.
+    // The next frame may belong to another log, so leave space for the terminating zeroes.
     if (this.#chunk !== null) this.#chunk.used += TERMINATOR_BYTES;
   }
 
-  /** Makes the next piece begin in a new block, `lead` bytes after the block's start. */
+  /** Makes the next frame start at offset `lead` of a new block. */
   startBlock(lead: number): void {
     if (this.#open !== null) this.closeOpen();
     this.#lead = lead;
@@ -268,22 +268,22 @@ export class Staging {
     else this.#chunk = null;
   }
 
-  /** Ends the newest piece and gives it the rest of its last block. */
+  /** Closes the newest frame, and reserves the remainder of its last block for it. */
   endBlock(): void {
-    const piece = this.#open;
-    if (piece === null) return;
-    piece.ownsBlock = true;
+    const staged = this.#open;
+    if (staged === null) return;
+    staged.ownsBlock = true;
     this.closeOpen();
-    piece.chunk.used = Math.min(piece.chunk.bytes.length, alignBlock(piece.chunk.used));
+    staged.chunk.used = Math.min(staged.chunk.bytes.length, alignBlock(staged.chunk.used));
   }
 
-  /** Takes back unused pieces. */
-  recycle(pieces: readonly Piece[]): void {
-    if (pieces === NO_PIECES || this.#spareLists.length >= SPARES_MAX) return;
-    const list = pieces as Piece[];
-    for (const piece of list) {
-      piece.chunk = this.#noChunk; // the garbage collector can free a large batch's buffer
-      this.#sparePieces.push(piece);
+  /** Returns unused frames to the pool. */
+  recycle(stagedFrames: readonly StagedFrame[]): void {
+    if (stagedFrames === NO_STAGED_FRAMES || this.#spareLists.length >= SPARES_MAX) return;
+    const list = stagedFrames as StagedFrame[];
+    for (const staged of list) {
+      staged.chunk = this.#noChunk; // Lets the garbage collector free a large batch's buffer.
+      this.#spareFrames.push(staged);
     }
     emptyList(list);
     this.#spareLists.push(list);
@@ -297,8 +297,8 @@ export class Staging {
     this.#lead = -1;
   }
 
-  /** Splits a large batch into several pieces, so that reading one record does not mean checking all. */
-  #addLarge(owner: PieceOwner, { bytes }: RecordBatch): void {
+  /** Splits a large batch into several frames, so that reading one record does not require checksumming all. */
+  #addLarge(owner: FrameOwner, { bytes }: RecordBatch): void {
     const reader = new RecordReader(bytes);
     let start = 0, end = 0, count = 0, entryCount = 0;
     const flush = (isContinued: boolean) => {
@@ -316,63 +316,63 @@ export class Staging {
     flush(false);
   }
 
-  /** Whether records with these bytes and positions fit into one frame. */
+  /** Returns whether records of this size and position count fit into one frame. */
   #isOneFrame(bytes: number, positions: number): boolean {
     return bytes <= this.#limits.frameBytesTarget && positions <= FRAME_POSITIONS_MAX;
   }
 
-  /** The piece that so many more bytes and positions of the owner go to. */
-  #pieceFor(owner: PieceOwner, bytes: number, positions: number): Piece {
+  /** Returns the owner's open frame if the additional data fits, and otherwise a new frame. */
+  #frameFor(owner: FrameOwner, bytes: number, positions: number): StagedFrame {
     const open = this.#open;
     return this.#openOwner === owner && this.#fits(open!, bytes, positions)
       ? open!
       : this.#begin(owner, bytes);
   }
 
-  #fits(piece: Piece, bytes: number, positions: number): boolean {
-    return !piece.isContinued &&
-      this.#isOneFrame(piece.bodyBytes + bytes, piece.count + positions) &&
-      capacityFor(piece.end + bytes) <= piece.chunk.bytes.length;
+  #fits(staged: StagedFrame, bytes: number, positions: number): boolean {
+    return !staged.isContinued &&
+      this.#isOneFrame(staged.bodyBytes + bytes, staged.count + positions) &&
+      capacityFor(staged.end + bytes) <= staged.chunk.bytes.length;
   }
 
-  #begin(owner: PieceOwner, bodyBytes: number): Piece {
+  #begin(owner: FrameOwner, bodyBytes: number): StagedFrame {
     const isSameOwner = this.#openOwner === owner;
     this.#close();
-    if (this.#lead < 0 && owner.blockOffset >= 0 && owner.pieces === NO_PIECES) {
+    if (this.#lead < 0 && owner.blockOffset >= 0 && owner.stagedFrames === NO_STAGED_FRAMES) {
       this.#skipTo(owner.blockOffset);
     }
     const lead = this.#lead;
     this.#lead = -1;
     const need = capacityFor(FRAME_HEADER_BYTES + bodyBytes);
     const chunk = this.#chunkWith(isSameOwner ? need : need + TERMINATOR_BYTES, {
-      // The log's next frame has the same place within its block as in the old buffer.
+      // Preserve the log's block alignment when it continues in a new buffer.
       lead: lead < 0 && isSameOwner ? this.#chunk!.used % DIRECT_BLOCK_BYTES : Math.max(0, lead),
     });
-    // Frames of one log are adjacent, as on disk. Between logs there is room for the terminating zeroes.
+    // Frames of one log are contiguous, as on disk. Between logs, leave space for the terminating zeroes.
     if (!isSameOwner && chunk.used > 0 && lead < 0) chunk.used += TERMINATOR_BYTES;
-    const piece = this.#sparePieces.pop() ?? new Piece(chunk);
-    piece.reset(chunk, chunk.used);
-    // Only the shared empty list belongs to several owners.
-    const pieces = owner.pieces as Piece[];
-    if (pieces !== NO_PIECES) pieces.push(piece);
-    else owner.pieces = this.#listOf(piece);
-    this.#open = piece;
+    const staged = this.#spareFrames.pop() ?? new StagedFrame(chunk);
+    staged.reset(chunk, chunk.used);
+    // Mutation is safe, because only the empty list is shared between owners.
+    const stagedFrames = owner.stagedFrames as StagedFrame[];
+    if (stagedFrames !== NO_STAGED_FRAMES) stagedFrames.push(staged);
+    else owner.stagedFrames = this.#listOf(staged);
+    this.#open = staged;
     this.#openOwner = owner;
-    return piece;
+    return staged;
   }
 
-  #listOf(piece: Piece): Piece[] {
-    const pieces = this.#spareLists.pop() ?? [];
-    pieces.push(piece);
-    return pieces;
+  #listOf(staged: StagedFrame): StagedFrame[] {
+    const stagedFrames = this.#spareLists.pop() ?? [];
+    stagedFrames.push(staged);
+    return stagedFrames;
   }
 
   #close(): void {
-    const piece = this.#open;
-    if (piece !== null) piece.chunk.used = piece.start + frameBytes(piece.bodyBytes);
+    const staged = this.#open;
+    if (staged !== null) staged.chunk.used = staged.start + frameBytes(staged.bodyBytes);
   }
 
-  /** Makes the next piece begin `lead` bytes after a block's start, with room for terminating zeroes before it. */
+  /** Makes the next frame start at offset `lead` of a block, after space for the previous terminating zeroes. */
   #skipTo(lead: number): void {
     this.#lead = lead;
     const chunk = this.#chunk;
@@ -393,7 +393,7 @@ export class Staging {
     return this.#chunk = next;
   }
 
-  #join(first: Piece, second: Piece): Piece {
+  #join(first: StagedFrame, second: StagedFrame): StagedFrame {
     const isOpen = this.#open === first && this.#fits(first, second.bodyBytes, second.count);
     const target = isOpen ? first : this.#copyOf(first, second.bodyBytes);
     target.chunk.copy(target.end, second.chunk, second.bodyStart, second.end);
@@ -404,24 +404,27 @@ export class Staging {
     return target;
   }
 
-  #copyOf(piece: Piece, moreBytes: number): Piece {
-    const owner: PieceOwner = { pieces: NO_PIECES, blockOffset: piece.start % DIRECT_BLOCK_BYTES };
-    const copy = this.#begin(owner, piece.bodyBytes + moreBytes);
-    copy.chunk.copy(copy.end, piece.chunk, piece.bodyStart, piece.end);
-    copy.end += piece.bodyBytes;
-    copy.count = piece.count;
-    copy.entryCount = piece.entryCount;
-    copy.payloadBytes = piece.payloadBytes;
+  #copyOf(staged: StagedFrame, moreBytes: number): StagedFrame {
+    const owner: FrameOwner = {
+      stagedFrames: NO_STAGED_FRAMES,
+      blockOffset: staged.start % DIRECT_BLOCK_BYTES,
+    };
+    const copy = this.#begin(owner, staged.bodyBytes + moreBytes);
+    copy.chunk.copy(copy.end, staged.chunk, staged.bodyStart, staged.end);
+    copy.end += staged.bodyBytes;
+    copy.count = staged.count;
+    copy.entryCount = staged.entryCount;
+    copy.payloadBytes = staged.payloadBytes;
     return copy;
   }
 }
 
-/** The end of a frame's padding and terminating zeroes, for a body that ends at `end`. */
+/** Returns the end of a frame's padding and terminating zeroes, given the end of its body. */
 function capacityFor(end: number): number {
   return Math.ceil(end / FRAME_ALIGN_BYTES) * FRAME_ALIGN_BYTES + TERMINATOR_BYTES;
 }
 
-/** The next multiple of {@link DIRECT_BLOCK_BYTES}. */
+/** Rounds up to a multiple of {@link DIRECT_BLOCK_BYTES}. */
 export function alignBlock(bytes: number): number {
   return Math.ceil(bytes / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES;
 }

@@ -1,5 +1,5 @@
 /**
- * What all parts of an open store share.
+ * The dependencies that all components of an open store share.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { CheckpointMark, JournalEpoch } from "./checkpoint_mark.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
 import type { ChunkPool } from "./staging.ts";
 
-/** Its disk and clock, and what its parts use together. */
+/** A store's injected environment and shared state. */
 export interface StoreParts {
   readonly disk: Disk;
   readonly clock: Clock;

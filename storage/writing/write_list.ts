@@ -8,43 +8,43 @@ import type { DiskWrite } from "../../world/mod.ts";
 import { emptyList } from "../common/mod.ts";
 import type { DataFile } from "../layout/mod.ts";
 
-/** The disk writes of one cycle after the other. */
+/** Collects and coalesces the disk writes of a cycle. One instance is reused for successive cycles. */
 export class WriteList {
   readonly writes: DiskWrite[] = [];
   /**
-   * The files that are written, each once. (Not a set: V8's old table of a cleared set points to its new one.
-   * Once one of them is in the old generation, the garbage collector keeps all that follow.)
+   * The written files, without duplicates. This is an array because V8 links a cleared set's old table to its new one.
+   * Once one table reaches the old generation, it keeps all later tables alive.
    */
   readonly touched: DataFile[] = [];
-  /** An object for each cycle: a store has several lists. */
+  /** A unique token for the current cycle. A counter would be ambiguous, because a store has several lists. */
   #cycle: object = {};
 
-  /** Starts a cycle. */
+  /** Resets the list for a new cycle. */
   clear(): void {
     emptyList(this.writes);
     emptyList(this.touched);
     this.#cycle = {};
   }
 
-  /** Adds a write. Extends the last one if the new one follows it in memory and on disk. */
-  add(file: DataFile, place: Omit<DiskWrite, "file">): DiskWrite {
+  /** Adds a write, or merges it into the last one if they are contiguous both in memory and on disk. */
+  add(file: DataFile, location: Omit<DiskWrite, "file">): DiskWrite {
     const disk = file.disk!;
     if (file.listedIn !== this.#cycle) {
       file.listedIn = this.#cycle;
       this.touched.push(file);
     }
-    const { throughCache = false } = place;
+    const { throughCache = false } = location;
     const last = this.writes.at(-1);
     if (
-      last !== undefined && last.file === disk && last.buffer === place.buffer &&
-      last.bufferOffset + last.length === place.bufferOffset &&
-      last.fileOffset + last.length === place.fileOffset &&
+      last !== undefined && last.file === disk && last.buffer === location.buffer &&
+      last.bufferOffset + last.length === location.bufferOffset &&
+      last.fileOffset + last.length === location.fileOffset &&
       last.throughCache === throughCache
     ) {
-      last.length += place.length;
+      last.length += location.length;
       return last;
     }
-    const { buffer, bufferOffset, fileOffset, length } = place;
+    const { buffer, bufferOffset, fileOffset, length } = location;
     const write = { file: disk, fileOffset, buffer, bufferOffset, length, throughCache };
     this.writes.push(write);
     return write;

@@ -1,9 +1,9 @@
 /**
- * Zeroes ahead of small writes, where their extent will continue.
+ * Zero-fills the extent space ahead of small writes.
  *
- * Overwriting costs half as much as the first write to preallocated space, where the file system must mark the blocks as
- * written at every sync. Measured: 83 against 159 µs for a commit of 4.5 KB. Small commits share the cost of the zeroes. For
- * large ones it would double the work.
+ * The first write to preallocated space costs twice as much as an overwrite, because each sync must also mark the
+ * blocks as written: a 4.5 KB commit was measured at 159 µs versus 83 µs. Small commits amortize the cost of the
+ * zeroes. For large commits, zero-filling would double the I/O.
  *
  * @module
  */
@@ -12,14 +12,14 @@ import { assert, type DiskWrite } from "../../world/mod.ts";
 import type { Extent } from "../layout/mod.ts";
 import { alignBlock } from "./staging.ts";
 
-/** The zeroes are so many times as long as their write. Longer ones are rarer, but the next commit waits for them. */
+/** Zero-fill size as a multiple of the write's size. Larger fills are less frequent, but delay the next commit more. */
 const ZEROES_PER_BYTE = 16;
-/** A write is small if it is at most this part of the longest zeroes. */
+/** Maximum size of a write that triggers zero-filling, as a fraction of the maximum fill size. */
 const SMALL_SHARE = 1 / 4;
 
 /**
- * Adds up to `bytesMax` zeroes to the extent's last write, if that reaches space which was never written. They are part of
- * it, since a commit with one write is cheaper. ⛔ Nothing behind the write may be needed, in its buffer or in the extent.
+ * Extends the extent's last write by up to `bytesMax` zeroes if it reaches never-written space. A single larger write
+ * is cheaper than two. ⛔ Neither the buffer nor the extent may contain live data after the write.
  */
 export function zeroAhead(extent: Extent, write: DiskWrite, bytesMax: number): void {
   const { buffer, bufferOffset, fileOffset, length } = write;
@@ -27,7 +27,7 @@ export function zeroAhead(extent: Extent, write: DiskWrite, bytesMax: number): v
   if (endBytes <= extent.zeroedBytes || length > SMALL_SHARE * bytesMax) return;
   assert(
     write.file === extent.file.disk && endBytes <= extent.range.length,
-    "it ends in the extent",
+    "the write ends within the extent",
   );
   const wanted = alignBlock(endBytes + Math.min(bytesMax, ZEROES_PER_BYTE * length));
   const from = bufferOffset + length;

@@ -1,21 +1,21 @@
 /**
- * Checks what consumers got from a shared cursor.
+ * Checks the messages that consumers received from a shared cursor.
  *
  * @module
  */
 
-/** One `GET` and its outcome. `unknown`: it may have consumed an entry that the client never got. */
+/** One `GET` and its outcome. `unknown`: it may have consumed a message that the client never received. */
 export interface Take {
   readonly topic: string;
   readonly reader: string;
   readonly startMs: number;
-  /** When the outcome was known. Infinity if it is unknown. */
+  /** Time of the response. `Infinity` if the outcome is unknown. */
   endMs: number;
   outcome: "ok" | "empty" | "failed" | "unknown";
   value: string | null;
 }
 
-/** One problem that was found. */
+/** A violation of the shared cursor's guarantees. */
 export interface CursorProblem {
   kind:
     | "delivered twice"
@@ -28,13 +28,13 @@ export interface CursorProblem {
 }
 
 /**
- * Checks the takes of one topic. `content` has the topic's entries in order. Problems are:
+ * Checks the `GET` requests of one topic. `content` lists the topic's messages in order. The violations are:
  *
- * - delivered twice: two takes got the same entry;
- * - read before commit: a take got an entry that is not in the topic;
- * - cursor backwards: a take got an earlier entry than another one that had ended before it began;
- * - skipped: with `isDrained`, an entry that no take got, also none with an unknown outcome. Entries before
- *   `firstOffset` were trimmed and may be skipped.
+ * - delivered twice: two requests returned the same message;
+ * - read before commit: a request returned a message that is not in the topic;
+ * - cursor backwards: a request returned a lower offset than one that completed before it started;
+ * - skipped (only with `isDrained`): no request returned a message, and no request with an unknown outcome can have
+ *   consumed it. Messages below `firstOffset` were deleted and may be skipped.
  */
 export function checkCursor(
   takes: readonly Take[],
@@ -67,7 +67,7 @@ export function checkCursor(
   return problems;
 }
 
-/** If one take ended before another began, it must have the smaller offset. */
+/** Checks real-time order: a request that completed before another one started must have the lower offset. */
 function checkOrder(
   delivered: ReadonlyMap<number, Take>,
   content: readonly string[],
@@ -76,7 +76,7 @@ function checkOrder(
   const byOffset = [...delivered].sort(([a], [b]) => a - b);
   let latest: [number, Take] | null = null;
   for (const [offset, take] of byOffset) {
-    // A take of an earlier entry must not have begun after this one had ended.
+    // The request for a lower offset must not have started after this one completed.
     if (latest !== null && latest[1].startMs > take.endMs) {
       problems.push({
         kind: "cursor backwards",
@@ -90,8 +90,8 @@ function checkOrder(
 }
 
 /**
- * For each missing entry there must be a take with an unknown outcome that may have consumed it. That take must have
- * begun before any later entry was delivered.
+ * Checks that each undelivered message matches a request with an unknown outcome that may have consumed it. That
+ * request must have started before any later message was delivered.
  */
 function checkSkips(
   takes: readonly Take[],
@@ -100,7 +100,7 @@ function checkSkips(
 ): CursorProblem[] {
   const unknown = takes.filter((take) => take.outcome === "unknown")
     .sort((a, b) => a.startMs - b.startMs);
-  // From the end: the take of an entry must have begun before the first delivery of a later entry.
+  // Scan backwards, because the request for a message must start before the first delivery of any later message.
   let boundMs = Infinity;
   const missing: { offset: number; beforeMs: number }[] = [];
   for (let offset = content.length - 1; offset >= from; offset--) {
@@ -108,7 +108,7 @@ function checkSkips(
     if (take) boundMs = Math.min(boundMs, take.endMs);
     else missing.push({ offset, beforeMs: boundMs });
   }
-  // Gives each missing entry the earliest unused take, which matches as many entries as possible.
+  // Greedy matching: assigning the earliest unused request to each missing message matches as many as possible.
   const problems: CursorProblem[] = [];
   let next = 0;
   for (const { offset, beforeMs } of missing.reverse()) {
@@ -119,7 +119,7 @@ function checkSkips(
         kind: "skipped",
         value: content[offset]!,
         message:
-          `at ${offset} was never delivered (${unknown.length} takes have an unknown outcome)`,
+          `at ${offset} was never delivered (${unknown.length} requests have an unknown outcome)`,
       });
     }
   }

@@ -1,64 +1,66 @@
 /**
- * What the members of one group were told, and whether it can be true. Times are those at which requests were sent and
- * answers received, so nothing depends on the order in which a node handles requests that are sent at the same time.
+ * Records the responses to the members of one consumer group, and checks them for consistency. It uses only the times
+ * at which clients sent requests and received responses, so the order in which a node handles concurrent requests
+ * doesn't matter.
  *
- * - A commit of an old generation is never accepted after a member of a newer one has got the partition.
- * - A partition has one member in each generation.
- * - A read finds the last commit, or one whose outcome was unknown then. So commits are neither lost nor go back.
- * - Who goes on from there skips no message.
+ * - A commit from an old generation is never accepted after the partition was assigned in a newer generation.
+ * - A partition has one owner in each generation.
+ * - An offset fetch returns the last commit, or one whose outcome was unknown at the time. Commits are therefore never
+ *   lost or rolled back.
+ * - A member that resumes from the committed offset skips no message.
  *
- * By the protocol of KIP-848 members keep partitions while epochs pass. There the generation of a commit is the epoch in
- * which the member has got the partition.
+ * With the KIP-848 protocol, members keep their partitions across epochs. The generation of a commit is then the epoch
+ * in which the partition was assigned to the member.
  *
  * @module
  */
 
-/** `refused`: certainly not done. */
+/** `refused`: the commit definitely had no effect. */
 export type CommitOutcome = "ok" | "refused" | "unknown";
 
-/** One commit of one partition. */
+/** An offset commit for one partition. */
 export interface GroupCommit {
-  /** Unique. The commit has it as its metadata. */
+  /** Unique id, which is sent as the commit's metadata. */
   readonly id: string;
   readonly partition: number;
   readonly offset: number;
   readonly generation: number;
   readonly startMs: number;
-  /** When it was answered, or given up; `Infinity`: it is on its way. */
+  /** Time of the response or of the timeout. `Infinity` while the commit is in flight. */
   endMs: number;
-  /** The node that it was sent to. */
+  /** The node that received the commit. */
   readonly coordinator: string;
   outcome: CommitOutcome;
-  /** The newest generation in which a member had got the partition when it was sent. */
+  /** The newest generation in which the partition had been assigned when the commit was sent. */
   readonly newestGeneration: number;
 }
 
-/** What a read has returned. */
+/** The result of an offset fetch. */
 export interface FoundCommit {
-  /** −1: nothing was committed. */
+  /** −1 if no offset is committed. */
   readonly offset: number;
-  /** "": nothing was committed. */
+  /** Empty if no offset is committed. */
   readonly id: string;
 }
 
-/** The history of one group. */
+/** Records the assignments, commits and offset fetches of one group, and reports violations to `onFailure`. */
 export class GroupHistory {
   readonly #onFailure: (message: string) => void;
   readonly #commits: Map<string, GroupCommit> = new Map();
-  /** Who has a partition in a generation. */
+  /** The owner of each partition, by partition and generation. */
   readonly #owners: Map<string, string> = new Map();
-  /** By partition: all messages before this offset were handled. */
+  /** By partition: the offset below which all messages were processed. */
   readonly #handled: Map<number, number> = new Map();
-  /** The newest generation in which a member has got a partition. */
+  /** By partition: the newest generation in which it was assigned. */
   readonly #newest: Map<number, number> = new Map();
-  /** By partition: when the newest acknowledged commit was sent. */
+  /** By partition: the send time of the newest acknowledged commit. */
   readonly #lastAcknowledgedMs: Map<number, number> = new Map();
 
   constructor(onFailure: (message: string) => void) {
     this.#onFailure = onFailure;
   }
 
-  /** How many commits were acknowledged. */
+  /** Number of acknowledged commits. */
   get acknowledged(): number {
     return this.#acknowledged.length;
   }
@@ -67,33 +69,33 @@ export class GroupHistory {
     return [...this.#commits.values()].filter(({ outcome }) => outcome === "ok");
   }
 
-  /** Whether something was committed in each of the partitions since then. */
+  /** Whether every partition has an acknowledged commit that was sent at or after `sinceMs`. */
   hasProgressed(partitions: number, sinceMs: number): boolean {
     return this.#lastAcknowledgedMs.values().filter((ms) => ms >= sinceMs).toArray().length ===
       partitions;
   }
 
-  /** A member has got its assignment. */
+  /** Records a member's assignment. */
   assigned(generation: number, member: string, partitions: Iterable<number>): void {
     for (const partition of partitions) {
       this.#newest.set(partition, Math.max(this.#newest.get(partition) ?? -1, generation));
       const key = `${partition} in generation ${generation}`;
       const owner = this.#owners.get(key) ?? member;
-      if (owner !== member) this.#onFailure(`${owner} and ${member} have partition ${key}`);
+      if (owner !== member) this.#onFailure(`${owner} and ${member} both own partition ${key}`);
       this.#owners.set(key, member);
     }
   }
 
-  /** A member has handled the messages from one offset up to another one. */
+  /** Records that a member processed the offsets from `from` up to, but excluding, `to`. */
   handled(partition: number, { from, to }: { from: number; to: number }): void {
     const before = this.#handled.get(partition) ?? 0;
     if (from > before) {
-      this.#onFailure(`nobody has handled ${before} to ${from - 1} of partition ${partition}`);
+      this.#onFailure(`offsets ${before} to ${from - 1} of partition ${partition} were skipped`);
     }
     this.#handled.set(partition, Math.max(before, to));
   }
 
-  /** A commit is being sent. */
+  /** Records that a commit is being sent. */
   begin(
     commit: Pick<GroupCommit, "coordinator" | "generation" | "offset" | "partition">,
     startMs: number,
@@ -110,7 +112,7 @@ export class GroupHistory {
     return begun;
   }
 
-  /** A commit was answered. */
+  /** Records the outcome of a commit. */
   end(commit: GroupCommit, outcome: CommitOutcome, nowMs: number): void {
     commit.outcome = outcome;
     commit.endMs = nowMs;
@@ -121,27 +123,31 @@ export class GroupHistory {
     this.#onFailure(`${textOf(commit)} was accepted after generation ${commit.newestGeneration}`);
   }
 
-  /** A read that was sent at that time has returned something. */
+  /** Checks the result of an offset fetch that was sent at `startMs`. */
   read(partition: number, { id, offset }: FoundCommit, startMs: number): void {
     const found = id === "" ? null : this.#commits.get(id);
     if (found === undefined || (found !== null && found.offset !== offset)) {
-      return this.#onFailure(`nobody has committed ${offset} of partition ${partition}: ${id}`);
+      return this.#onFailure(
+        `offset ${offset} of partition ${partition} was never committed: ${id}`,
+      );
     }
-    if (found?.outcome === "refused") this.#onFailure(`${textOf(found)} was refused, and counts`);
+    if (found?.outcome === "refused") {
+      this.#onFailure(`${textOf(found)} was rejected, but took effect`);
+    }
     const later = this.#acknowledged.find((commit) =>
       commit.partition === partition && commit.endMs < startMs && isAfter(commit, found)
     );
     if (later === undefined) return;
     const what = found === null ? "nothing" : textOf(found);
-    this.#onFailure(`${textOf(later)} was acknowledged, and a later read has found ${what}`);
+    this.#onFailure(`${textOf(later)} was acknowledged, but a later fetch returned ${what}`);
   }
 }
 
-/** Whether an acknowledged commit certainly came after another one; `null`: the beginning. */
+/** Whether an acknowledged commit definitely follows `other`. `null` stands for the initial state. */
 function isAfter(commit: GroupCommit, other: GroupCommit | null): boolean {
   if (other === null || commit.generation > other.generation) return true;
   if (commit.generation < other.generation || commit.startMs <= other.endMs) return false;
-  // What was given up may still arrive at a node that goes on coordinating, as in Kafka. The next coordinator excludes it.
+  // As in Kafka, a timed-out commit may still be applied later by the same coordinator. A new coordinator fences it.
   return other.outcome === "ok" || commit.coordinator !== other.coordinator;
 }
 

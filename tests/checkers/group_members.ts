@@ -1,8 +1,8 @@
 /**
- * Members of a consumer group by Kafka's protocol, for simulated clusters. They share the partitions of a topic, and come,
- * go, die and pause. One that has paused goes on as if nothing had happened. {@link GroupHistory} checks what they are told.
+ * Kafka consumer group members for simulated clusters. They share the partitions of a topic, and randomly join, leave,
+ * crash and pause. A paused member resumes with its stale state. {@link GroupHistory} checks the responses.
  *
- * Messages are only numbers here: what is at an offset is checked by other clients.
+ * The members only track offsets. Other clients check the content of the messages.
  *
  * @module
  */
@@ -14,44 +14,44 @@ import type { SeededRandom } from "../sim/world/mod.ts";
 import { type FoundCommit, GroupHistory } from "./group_history.ts";
 
 const GROUP = "group";
-/** In place of an epoch. */
-const LEAVES = -1;
+/** The member epoch with which a member leaves the group (KIP-848). */
+const LEAVE_EPOCH = -1;
 const RECONNECT_MS = 40;
-/** The shortest that a node takes. */
+/** The minimum session timeout that a node accepts. */
 const SESSION_MS = 6000;
 const REBALANCE_MS = 1000;
-/** The longest pause after the faults, when requests only cost time, milliseconds. */
+/** Maximum delay between requests after the faults have ended, in milliseconds. More requests would only cost time. */
 const CALM_MS_MAX = 300;
 const MESSAGES_MAX = 5;
-/** How long a member waits for the answer to a commit. Then it looks for another coordinator. */
-const PATIENCE_MS = { min: 300, max: 2000 };
+/** Range of the commit timeout. After a timeout the member rediscovers the coordinator. */
+const COMMIT_TIMEOUT_MS = { min: 300, max: 2000 };
 const PAUSE_MS_MAX = 9000;
 
 /** A connection to a node. */
 export type MemberClient = Pick<KafkaConnection, "ask" | "close">;
 
-/** What the members use. */
+/** Options and dependencies of {@link GroupMembers}. */
 export interface GroupMembersParts {
   readonly members: number;
-  /** The topic that they share, and its number of partitions. */
+  /** The subscribed topic, and its number of partitions. */
   readonly topic: string;
   readonly partitions: number;
-  /** No member leaves, dies or pauses, so that the group never waits for a session timeout. */
+  /** If true, no member leaves, crashes or pauses, so the group never waits for a session timeout. */
   readonly isSteady: boolean;
-  /** `consumer`: that of KIP-848. */
+  /** The group protocol. `consumer` is KIP-848. */
   readonly protocol: "classic" | "consumer";
-  /** The longest pause between two commits, milliseconds. */
+  /** Maximum delay between two commits, in milliseconds. */
   readonly thinkMsMax: number;
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly hosts: readonly string[];
   readonly connect: (name: string, host: string) => Promise<MemberClient>;
-  /** Called with each answer. */
+  /** Called for each response. */
   readonly onResponse: (name: string, text: string) => void;
   readonly onFailure: (message: string) => void;
 }
 
-/** An answer after which a member does something else. */
+/** A response with an error code. It interrupts the member's current activity. */
 class ResponseError extends Error {
   constructor(readonly code: number) {
     super(`error ${code}`);
@@ -59,10 +59,10 @@ class ResponseError extends Error {
 }
 
 /**
- * Errors after which a commit is certainly not done. ⛔ NOT_COORDINATOR isn't one: a coordinator that loses its segment answers
- * that for what it was writing, too, since clients ask again then (protocols/kafka/apis/error_table.ts).
+ * Errors after which a commit definitely had no effect. ⛔ NOT_COORDINATOR isn't one of them. A coordinator that loses
+ * its segment also returns it for writes in flight, so that clients retry (protocols/kafka/apis/error_table.ts).
  */
-const REFUSALS: ReadonlySet<number> = new Set(
+const DEFINITE_REJECTIONS: ReadonlySet<number> = new Set(
   ([
     "ILLEGAL_GENERATION",
     "UNKNOWN_MEMBER_ID",
@@ -72,7 +72,7 @@ const REFUSALS: ReadonlySet<number> = new Set(
   ] satisfies ErrorName[]).map((name) => ERROR_CODES[name]),
 );
 
-/** All members of one group. */
+/** Runs all members of one group, and owns their history. */
 export class GroupMembers {
   readonly history: GroupHistory;
   readonly #parts: GroupMembersParts;
@@ -85,7 +85,7 @@ export class GroupMembers {
     this.history = new GroupHistory((message) => parts.onFailure(`group: ${message}`));
   }
 
-  /** How many of them still run. */
+  /** Number of members that are still running, including the watcher. */
   get running(): number {
     return this.#running;
   }
@@ -95,7 +95,7 @@ export class GroupMembers {
     if (this.#parts.members > 0) this.#watch();
   }
 
-  /** Reads positions all the time: a wrong one may soon be replaced by the next commit. */
+  /** Fetches committed offsets continuously, because the next commit may soon overwrite an incorrect one. */
   async #watch(): Promise<void> {
     const { clock, thinkMsMax } = this.#parts;
     const random = this.#parts.random.fork("watcher");
@@ -108,7 +108,7 @@ export class GroupMembers {
     this.#running--;
   }
 
-  /** Asks any node for a position, and checks it. */
+  /** Fetches a partition's committed offset from a random node, and checks it. */
   async read(name: string, partition: number, random: SeededRandom): Promise<FoundCommit> {
     const { clock, connect, hosts, onResponse } = this.#parts;
     const client = await connect(name, random.pick(hosts));
@@ -116,7 +116,7 @@ export class GroupMembers {
       const startMs = clock.nowMs();
       const topics = [{ name: this.#parts.topic, partitionIndexes: [partition] }];
       const answer = await client.ask("OffsetFetch", 5, { groupId: GROUP, topics });
-      mustBeDone(answer);
+      mustSucceed(answer);
       const { committedOffset: offset, metadata } = answer.topics![0]!.partitions[0]!;
       const found = { offset, id: metadata ?? "" };
       onResponse(name, `partition ${partition} is at ${offset} (${found.id})`);
@@ -127,12 +127,12 @@ export class GroupMembers {
     }
   }
 
-  /** Whether an offset of each partition was committed since then. */
+  /** Whether every partition has had a commit since `sinceMs`. */
   hasProgressed(sinceMs: number): boolean {
     return this.history.hasProgressed(this.#parts.partitions, sinceMs);
   }
 
-  /** From now on they neither die nor pause. */
+  /** Stops the random crashes and pauses. */
   calm(): void {
     this.#isCalm = true;
   }
@@ -161,10 +161,10 @@ export class GroupMembers {
   }
 }
 
-/** Where a member goes on in its partitions, and the generations in which it has got them. */
-type Places = Map<number, { next: number; since: number }>;
+/** By assigned partition: the member's next offset, and the generation in which it was assigned. */
+type Positions = Map<number, { next: number; since: number }>;
 
-/** One member, from its first request to its end. */
+/** One member, from its first request until it leaves or crashes. */
 class Member {
   readonly #name: string;
   readonly #parts: GroupMembersParts;
@@ -173,8 +173,8 @@ class Member {
   #id = "";
   #generation = -1;
   #isOver = false;
-  #places: Places = new Map();
-  /** Who it was when it got them. A join may fail after the member has another id or generation. */
+  #positions: Positions = new Map();
+  /** The member's identity at its last assignment. A join may fail after the id or the generation has changed. */
   #former = { memberId: "", generationId: -1 };
   #topicId = "";
 
@@ -195,7 +195,7 @@ class Member {
       } catch (error) {
         const code = error instanceof ResponseError ? error.code : null;
         if (code === ERROR_CODES.UNKNOWN_MEMBER_ID) this.#id = "";
-        // A member whose coordinator has moved or doesn't answer is still in the group.
+        // The member stays in the group if its coordinator has moved or doesn't respond.
         const isElsewhere = code === null || code === ERROR_CODES.NOT_COORDINATOR ||
           code === ERROR_CODES.COORDINATOR_NOT_AVAILABLE;
         if (isElsewhere) this.#disconnect();
@@ -220,7 +220,7 @@ class Member {
     const client = await connect(this.#name, random.pick(hosts));
     try {
       const found = await client.ask("FindCoordinator", 2, { key: GROUP });
-      mustBeDone(found);
+      mustSucceed(found);
       const { host } = found;
       const coordinator = await connect(this.#name, host);
       return {
@@ -249,10 +249,10 @@ class Member {
       joined = await coordinator.ask("JoinGroup", 5, { ...request, memberId: this.#id });
     }
     onResponse(this.#name, `join → ${joined.errorCode} generation ${joined.generationId}`);
-    mustBeDone(joined);
+    mustSucceed(joined);
     this.#id = joined.memberId;
     this.#generation = joined.generationId;
-    // Another assignment each time, so that two for one generation would differ.
+    // Randomize the assignment, so that two assignments for one generation would differ.
     const shift = random.below(this.#parts.partitions * this.#parts.members);
     const partitions = Array.from({ length: this.#parts.partitions }, (_, i) => i);
     const synced = await coordinator.ask("SyncGroup", 3, {
@@ -265,17 +265,17 @@ class Member {
       })),
     });
     onResponse(this.#name, `sync → ${synced.errorCode} ${synced.assignment.join()}`);
-    mustBeDone(synced);
+    mustSucceed(synced);
     this.#group.history.assigned(this.#generation, this.#id, synced.assignment);
-    await this.#commitLate({ ...this.#former, places: this.#places });
-    this.#places = new Map();
+    await this.#commitLate({ ...this.#former, positions: this.#positions });
+    this.#positions = new Map();
     this.#former = this.#identity;
     for (const partition of [...synced.assignment]) await this.#take(partition);
   }
 
-  /** Many programs handle messages in another thread, which may not know yet that it has lost partitions. */
-  async #commitLate(before: { generationId: number; memberId: string; places: Places }) {
-    for (const [partition, { next, since }] of before.places) {
+  /** Simulates an application that processes messages in another thread, and commits after losing its partitions. */
+  async #commitLate(before: { generationId: number; memberId: string; positions: Positions }) {
+    for (const [partition, { next, since }] of before.positions) {
       if (!this.#parts.random.chance(0.3)) continue;
       await this.#commit({ ...before, partition, offset: next, since });
     }
@@ -284,29 +284,29 @@ class Member {
   async #take(partition: number): Promise<void> {
     const since = this.#generation;
     const { offset } = await this.#group.read(this.#name, partition, this.#parts.random);
-    this.#places.set(partition, { next: Math.max(0, offset), since });
+    this.#positions.set(partition, { next: Math.max(0, offset), since });
   }
 
   async #beginEpochs(): Promise<void> {
-    // If the response with an id from the coordinator is lost, that member stays until its session ends.
+    // If the response with a coordinator-assigned id is lost, that member stays until its session expires.
     if (this.#parts.isSteady) this.#id ||= this.#name;
     this.#generation = 0;
-    this.#places = new Map();
+    this.#positions = new Map();
     await this.#followEpoch(this.#coordinator ??= await this.#find());
   }
 
-  /** A heartbeat of KIP-848. The answer may take partitions, or bring some. */
+  /** Sends a KIP-848 heartbeat. The response may revoke or assign partitions. */
   async #followEpoch(coordinator: MemberClient): Promise<void> {
     const { onResponse } = this.#parts;
     const before = this.#identity;
-    const owned = [{ topicId: this.#topicId, partitions: [...this.#places.keys()] }];
+    const owned = [{ topicId: this.#topicId, partitions: [...this.#positions.keys()] }];
     const answer = await coordinator.ask("ConsumerGroupHeartbeat", 0, {
       groupId: GROUP,
       memberId: this.#id,
       memberEpoch: this.#generation,
       rebalanceTimeoutMs: REBALANCE_MS,
       subscribedTopicNames: [this.#parts.topic],
-      topicPartitions: this.#places.size === 0 ? [] : owned,
+      topicPartitions: this.#positions.size === 0 ? [] : owned,
     });
     const { assignment, errorCode, memberEpoch } = answer;
     const topics = assignment?.topicPartitions;
@@ -315,48 +315,48 @@ class Member {
       this.#name,
       `heartbeat → ${errorCode} epoch ${memberEpoch}, ${told?.join() ?? "same"}`,
     );
-    mustBeDone(answer);
+    mustSucceed(answer);
     this.#id = answer.memberId ?? this.#id;
     this.#generation = memberEpoch;
     if (told === undefined) return;
     this.#topicId = topics![0]?.topicId ?? this.#topicId;
-    const lost: Places = new Map([...this.#places].filter(([each]) => !told.includes(each)));
-    for (const partition of lost.keys()) this.#places.delete(partition);
-    const isNew = (partition: number) => !this.#places.has(partition);
+    const lost: Positions = new Map([...this.#positions].filter(([each]) => !told.includes(each)));
+    for (const partition of lost.keys()) this.#positions.delete(partition);
+    const isNew = (partition: number) => !this.#positions.has(partition);
     const gained = told.filter(isNew);
     this.#group.history.assigned(memberEpoch, this.#id, gained);
     for (const partition of gained) await this.#take(partition);
     if (lost.size === 0) return;
-    await this.#followEpoch(coordinator); // it has given them up
-    await this.#commitLate({ ...before, places: lost });
+    await this.#followEpoch(coordinator); // acknowledges the revocation
+    await this.#commitLate({ ...before, positions: lost });
   }
 
   get #identity() {
     return { groupId: GROUP, memberId: this.#id, generationId: this.#generation };
   }
 
-  /** Handles messages and commits them, until an error, or until the member ends. */
+  /** Processes messages and commits offsets, until an error occurs or the member stops. */
   async #work(): Promise<void> {
     const { clock, random, thinkMsMax } = this.#parts;
     while (this.#group.isRunning && !this.#isOver) {
       await sleep(clock, random.between(0, this.#group.isCalm ? CALM_MS_MAX : thinkMsMax));
       const coordinator = this.#coordinator ??= await this.#find();
-      if (this.#places.size === 0 || random.chance(0.2)) {
+      if (this.#positions.size === 0 || random.chance(0.2)) {
         if (!this.#isClassic) await this.#followEpoch(coordinator);
-        else mustBeDone(await coordinator.ask("Heartbeat", 3, this.#identity));
+        else mustSucceed(await coordinator.ask("Heartbeat", 3, this.#identity));
       }
-      for (const [partition, { next: from, since }] of this.#places) {
+      for (const [partition, { next: from, since }] of this.#positions) {
         const to = from + 1 + random.below(MESSAGES_MAX);
         this.#group.history.handled(partition, { from, to });
-        mustBeDone(
+        mustSucceed(
           await this.#commit({ ...this.#identity, partition, offset: to, since }),
         );
-        this.#places.set(partition, { next: to, since });
+        this.#positions.set(partition, { next: to, since });
       }
       if (!this.#group.isCalm) await this.#maybeMisbehave(coordinator);
     }
     if (this.#isOver || this.#coordinator === null) return;
-    // At the end, too: the others needn't wait for this one.
+    // Leave at the end of the test, too, so that the other members don't wait for this one.
     await this.#leave(this.#coordinator);
   }
 
@@ -381,7 +381,10 @@ class Member {
     const member = { groupId: GROUP, memberId: this.#id };
     if (this.#isClassic) {
       await coordinator.ask("LeaveGroup", 3, { groupId: GROUP, members: [member] });
-    } else await coordinator.ask("ConsumerGroupHeartbeat", 0, { ...member, memberEpoch: LEAVES });
+    } else {await coordinator.ask("ConsumerGroupHeartbeat", 0, {
+        ...member,
+        memberEpoch: LEAVE_EPOCH,
+      });}
   }
 
   async #commit(
@@ -403,14 +406,14 @@ class Member {
       committedOffset: offset,
       committedMetadata: commit.id,
     };
-    const timer = clock.after(random.between(PATIENCE_MS.min, PATIENCE_MS.max), close);
+    const timer = clock.after(random.between(COMMIT_TIMEOUT_MS.min, COMMIT_TIMEOUT_MS.max), close);
     const answer = await ask("OffsetCommit", 9, {
       groupId: GROUP,
       memberId,
       generationIdOrMemberEpoch: generationId,
       topics: [{ name: this.#parts.topic, partitions: [place] }],
     }).catch((error) => {
-      onResponse(this.#name, `${commit.id} is given up`);
+      onResponse(this.#name, `${commit.id} failed without a response`);
       history.end(commit, "unknown", clock.nowMs());
       throw error;
     }).finally(() => timer.cancel());
@@ -420,13 +423,13 @@ class Member {
       `${commit.id}: ${offset} of partition ${partition} in ${generationId} → ${errorCode}`,
     );
     const isDone = errorCode === ERROR_CODES.NONE;
-    const outcome = isDone ? "ok" : REFUSALS.has(errorCode) ? "refused" : "unknown";
+    const outcome = isDone ? "ok" : DEFINITE_REJECTIONS.has(errorCode) ? "refused" : "unknown";
     history.end(commit, outcome, clock.nowMs());
     return { errorCode };
   }
 }
 
-/** @throws {ResponseError} for an error. */
-function mustBeDone({ errorCode }: { readonly errorCode: number }): void {
+/** @throws {ResponseError} if the response has an error code. */
+function mustSucceed({ errorCode }: { readonly errorCode: number }): void {
   if (errorCode !== ERROR_CODES.NONE) throw new ResponseError(errorCode);
 }

@@ -1,72 +1,72 @@
 /**
- * What the members of one group have handled, as their own clients tell it.
+ * Checks the messages that the members of one consumer group processed, as their client libraries report them.
  *
- * - Nobody skips a message.
- * - What was committed before a member got the partition doesn't come again.
- * - A message is only handled again if who handled it before has died, or couldn't commit before it lost the partition.
+ * - No message is skipped.
+ * - A message that was committed before the partition was assigned is not redelivered.
+ * - A message is redelivered only if its previous consumer crashed, or lost the partition before it could commit.
  *
- * What different members tell may arrive in another order than it has happened. {@link GroupHistory} checks more, but
- * needs to know the generation of each commit, which clients keep to themselves.
+ * Reports from different members may arrive out of order. {@link GroupHistory} checks more, but needs the generation of
+ * each commit, which client libraries don't expose.
  *
  * @module
  */
 
-/** A partition, as the group has handled it. */
+/** The group's progress in one partition. */
 interface Progress {
-  /** The offsets of messages that were handled. */
+  /** Offsets of the processed messages. */
   readonly handled: Set<number>;
-  /** The offset after the last one of them. */
+  /** The highest processed offset plus one. */
   next: number;
   committed: number;
-  /** Who has handled the last one. */
+  /** The member that processed the highest offset. */
   member: string;
-  /** Whether that member can't commit it. */
+  /** Whether that member is unable to commit it. */
   isExcused: boolean;
 }
 
-/** A partition, as a member has read it since it was assigned. */
+/** One member's progress in a partition since its assignment. */
 interface Reading {
-  /** What was committed when it was assigned. */
+  /** The committed offset at the time of the assignment. */
   readonly committed: number;
-  /** `null`: it has read nothing yet. */
+  /** The next expected offset. `null` before the first message. */
   next: number | null;
 }
 
-/** The work of one group. */
+/** Records the assignments, deliveries and commits of one group, and collects violations. */
 export class GroupWork {
-  /** How many messages were handled, each counted once. */
+  /** Number of distinct messages that were processed. */
   count = 0;
-  /** How many messages were handled again. */
+  /** Number of redeliveries. */
   repeated = 0;
   readonly #failures: string[] = [];
   readonly #progress: Map<number, Progress> = new Map();
   readonly #readings: Map<string, Reading> = new Map();
-  /** Who should have committed what came again. It may say later why it didn't. */
+  /** Redeliveries, by the member that should have committed them. It may report a failed commit later. */
   readonly #unexplained: Map<string, string> = new Map();
 
-  /** All that is wrong. Some of it may be explained later. */
+  /** All violations so far. A later report may still resolve some of them. */
   get failures(): readonly string[] {
     const gaps = [...this.#progress].flatMap(([partition, { handled, next }]) => {
       if (handled.size === next) return [];
       const first = [...handled].sort((a, b) => a - b).findIndex((offset, i) => offset !== i);
-      return [`nobody has handled offset ${first} of partition ${partition}`];
+      return [`no member processed offset ${first} of partition ${partition}`];
     });
     return [...this.#failures, ...this.#unexplained.values(), ...gaps];
   }
 
-  /** A member begins to read a partition. */
+  /** Records that a partition was assigned to a member. */
   assigned(member: string, partition: number): void {
     const { committed } = this.#of(partition);
     this.#readings.set(`${member} ${partition}`, { committed, next: null });
   }
 
-  /** A member has handled a message. */
+  /** Records that a member processed a message. */
   handled(member: string, partition: number, offset: number): void {
     const progress = this.#of(partition);
     const reading = this.#readings.get(`${member} ${partition}`);
-    const what = `${member} has handled offset ${offset} of partition ${partition}`;
+    const what = `${member} processed offset ${offset} of partition ${partition}`;
     if (reading === undefined) {
-      this.#failures.push(`${what}, which it doesn't have`);
+      this.#failures.push(`${what}, which is not assigned to it`);
       return;
     }
     if (reading.next === null) this.#begin({ what, offset, reading, progress });
@@ -80,7 +80,7 @@ export class GroupWork {
     }
   }
 
-  /** Checks the first message of a partition that a member has got. */
+  /** Checks the first message that a member reads from a newly assigned partition. */
   #begin({ what, offset, reading, progress }: {
     what: string;
     offset: number;
@@ -94,13 +94,13 @@ export class GroupWork {
     }
   }
 
-  /** A commit was acknowledged. */
+  /** Records an acknowledged commit. */
   committed(partition: number, offset: number): void {
     const progress = this.#of(partition);
     progress.committed = Math.max(progress.committed, offset);
   }
 
-  /** A member can't commit what it has handled: it has died, or the group has gone on without it. */
+  /** Records that a member can't commit its progress, because it crashed or was removed from the group. */
   excuse(member: string): void {
     this.#unexplained.delete(member);
     for (const progress of this.#progress.values()) {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { GroupWork } from "./group_work.ts";
 
-/** A group in which `a` has handled the offsets 0 to 4 of partition 0, and has committed 3. */
+/** Returns a group in which `a` has processed offsets 0 to 4 of partition 0, and has committed offset 3. */
 function groupWith(next: string): GroupWork {
   const work = new GroupWork();
   work.assigned("a", 0);
@@ -11,7 +11,7 @@ function groupWith(next: string): GroupWork {
   return work;
 }
 
-Deno.test("GroupWork accepts that messages come again only after their member has died", () => {
+Deno.test("GroupWork allows a redelivery only after the previous consumer has crashed", () => {
   const work = groupWith("b");
   work.handled("b", 0, 3);
   assert.match(work.failures.join(), /offset 3 .* again, and a is alive/);
@@ -19,16 +19,16 @@ Deno.test("GroupWork accepts that messages come again only after their member ha
   for (const offset of [4, 5]) work.handled("b", 0, offset);
   assert.deepEqual(work.failures, []);
   assert.deepEqual([work.count, work.repeated], [6, 2]);
-  // It doesn't know yet that it has lost the partition.
+  // `a` hasn't noticed yet that it lost the partition.
   work.handled("a", 0, 5);
   assert.deepEqual(work.failures, []);
 });
 
-Deno.test("GroupWork finds skipped messages, and committed ones that come again", () => {
+Deno.test("GroupWork detects skipped messages, and redeliveries of committed messages", () => {
   const late = groupWith("b");
   late.handled("b", 0, 6);
-  assert.deepEqual(late.failures, ["nobody has handled offset 5 of partition 0"]);
-  late.handled("a", 0, 5); // it was only heard of later
+  assert.deepEqual(late.failures, ["no member processed offset 5 of partition 0"]);
+  late.handled("a", 0, 5); // a delayed report
   assert.deepEqual(late.failures, []);
   const early = groupWith("b");
   early.excuse("a");
@@ -39,5 +39,5 @@ Deno.test("GroupWork finds skipped messages, and committed ones that come again"
   jumping.handled("b", 0, 7);
   assert.match(jumping.failures.join(), /offset 7 .* after 5,/);
   jumping.handled("c", 0, 6);
-  assert.match(jumping.failures.join(), /c has handled offset 6 .* which it doesn't have/);
+  assert.match(jumping.failures.join(), /c processed offset 6 .* which is not assigned to it/);
 });

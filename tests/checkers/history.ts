@@ -1,11 +1,11 @@
 /**
- * The requests of producers, and what they were told.
+ * Records the requests of producers and their outcomes.
  *
  * @module
  */
 
 /**
- * `ok`: acknowledged. `failed`: certainly not appended. `unknown`: the connection ended, or the error doesn't say
+ * `ok`: acknowledged. `failed`: definitely not appended. `unknown`: the connection closed, or the error leaves open
  * whether the value was appended.
  */
 export type Outcome = "ok" | "failed" | "unknown";
@@ -14,15 +14,15 @@ export type Outcome = "ok" | "failed" | "unknown";
 export interface Attempt {
   readonly topic: string;
   readonly value: string;
-  /** The connection. Its attempts are answered and appended in order. */
+  /** Name of the connection. Its attempts are appended and acknowledged in order. */
   readonly writer: string;
   readonly startMs: number;
-  /** When the outcome was known. Infinity if it is unknown. */
+  /** Time of the response. `Infinity` if the outcome is unknown. */
   endMs: number;
   outcome: Outcome;
 }
 
-/** All attempts, in the order in which they were sent. */
+/** All attempts of a test, in send order. Producers add to it, and `checkTopic()` reads it. */
 export class History {
   readonly attempts: Attempt[] = [];
   readonly #nowMs: () => number;
@@ -31,7 +31,7 @@ export class History {
     this.#nowMs = nowMs;
   }
 
-  /** Call this before a value is sent. Until `settle()` its outcome is unknown. */
+  /** Records an attempt. Call it before sending the value. The outcome is unknown until `settle()`. */
   begin(attempt: Pick<Attempt, "topic" | "value" | "writer">): Attempt {
     const begun: Attempt = {
       ...attempt,
@@ -43,7 +43,7 @@ export class History {
     return begun;
   }
 
-  /** Records an outcome. A value with unknown outcome may be appended at any later time. */
+  /** Records an outcome. A value with an unknown outcome may be appended at any later time. */
   settle(attempt: Attempt, outcome: Outcome): void {
     attempt.outcome = outcome;
     if (outcome !== "unknown") attempt.endMs = this.#nowMs();

@@ -1,58 +1,59 @@
 /**
- * What the workers of a queue were told, and whether a queue may tell that. All times but dates are from one steady clock.
+ * Checks the responses to a queue's workers against the queue's guarantees. All times except `dateMs` come from one
+ * monotonic clock.
  *
  * @module
  */
 
-/** A worker has a job. It is certain of that from `gotMs` to `untilMs`. */
-export interface Hold {
+/** One delivery of a job to a worker. The worker's lease is definitely valid from `receivedMs` to `untilMs`. */
+export interface Delivery {
   readonly job: string;
   readonly partition: number;
   readonly receipt: string;
-  readonly askedMs: number;
-  readonly gotMs: number;
-  /** The date at `gotMs`. */
+  readonly requestedMs: number;
+  readonly receivedMs: number;
+  /** Wall-clock time at `receivedMs`. */
   readonly dateMs: number;
   untilMs: number;
 }
 
-/** What a worker has said about a job, and the result. */
-export interface Said {
+/** A worker's acknowledgement or lease renewal, and its result. */
+export interface Acknowledgement {
   readonly action: string;
-  /** `done`, `leaseLost`, or any other: the outcome is unknown. */
+  /** `done` or `leaseLost`. With any other code the outcome is unknown. */
   readonly code: string;
-  /** The lease was certainly over. */
+  /** Whether the lease had definitely expired. */
   readonly isLate: boolean;
-  readonly askedMs: number;
+  readonly requestedMs: number;
   readonly respondedMs: number;
   readonly leaseMs: number;
 }
 
-/** The leader of a partition has died between these times. */
-interface Death {
+/** The interval in which the leader of a partition failed. */
+interface LeaderFailure {
   readonly partition: number;
   readonly fromMs: number;
   readonly toMs: number;
 }
 
 interface JobRecord {
-  readonly holds: Hold[];
-  /** Its `deliver-after`. */
+  readonly holds: Delivery[];
+  /** The job's `deliver-after` time. */
   dateMs: number;
   isStored: boolean;
-  /** When the queue confirmed that. */
+  /** Time at which the queue confirmed the accept. */
   acceptedMs: number;
   rejectedMs: number;
   mayBeAccepted: boolean;
 }
 
-/** See the top of this file. */
+/** Records the deliveries and acknowledgements of all jobs in a queue. Workers add to it, and the test checks it. */
 export class JobHistory {
   readonly #jobs: Map<string, JobRecord> = new Map();
-  readonly #deaths: Death[] = [];
+  readonly #deaths: LeaderFailure[] = [];
   readonly #counts: Map<string, number> = new Map();
   readonly #failures: string[] = [];
-  #sentBackMs = Infinity;
+  #redriveMs = Infinity;
 
   #of(job: string): JobRecord {
     const record = this.#jobs.get(job) ?? {
@@ -67,7 +68,7 @@ export class JobHistory {
     return record;
   }
 
-  /** Adds to a number of the {@link summary}. */
+  /** Increments a counter of the {@link summary}. */
   count(what: string, more = 1): void {
     this.#counts.set(what, (this.#counts.get(what) ?? 0) + more);
   }
@@ -80,34 +81,37 @@ export class JobHistory {
     Object.assign(this.#of(job), known);
   }
 
-  taken(hold: Hold): Hold {
+  acquired(hold: Delivery): Delivery {
     this.#of(hold.job).holds.push(hold);
     return hold;
   }
 
-  said(hold: Hold, { action, respondedMs, askedMs, code, isLate, leaseMs }: Said): void {
+  recordAcknowledgement(
+    hold: Delivery,
+    { action, respondedMs, requestedMs, code, isLate, leaseMs }: Acknowledgement,
+  ): void {
     const record = this.#of(hold.job);
-    if (action !== "extend") hold.untilMs = Math.min(hold.untilMs, askedMs);
-    else if (code === "done") hold.untilMs = askedMs + leaseMs;
-    if (isLate && code === "done") this.count("late answers that counted");
-    if (code === "leaseLost") return this.count("answers that were refused");
+    if (action !== "extend") hold.untilMs = Math.min(hold.untilMs, requestedMs);
+    else if (code === "done") hold.untilMs = requestedMs + leaseMs;
+    if (isLate && code === "done") this.count("late acknowledgements that succeeded");
+    if (code === "leaseLost") return this.count("acknowledgements that were rejected");
     if (action === "reject" && code === "done") record.rejectedMs = respondedMs;
     if (action !== "accept") return;
     if (code !== "done") record.mayBeAccepted = true;
-    // A second `done` is no fault: the next leader only knows that the job is finished, and not by whom.
+    // A second `done` is allowed: a new leader has the job's acknowledged state, but not the worker that caused it.
     else record.acceptedMs = Math.min(record.acceptedMs, respondedMs);
   }
 
-  leaderDied(death: Death): void {
+  recordLeaderFailure(death: LeaderFailure): void {
     this.#deaths.push(death);
   }
 
-  /** From now on rejected jobs may come again. */
-  sendsBack(nowMs: number): void {
-    this.#sentBackMs = nowMs;
+  /** Records a redrive. From now on, rejected jobs may be redelivered. */
+  recordRedrive(nowMs: number): void {
+    this.#redriveMs = nowMs;
   }
 
-  /** Returns the jobs that are lost. `letters`: the jobs with a dead letter; `null`: these were sent back. */
+  /** Returns the lost jobs. `letters` lists the dead-lettered jobs, and is `null` after a redrive. */
   unfinished(letters: ReadonlySet<string> | null): string[] {
     return [...this.#jobs].filter(([job, record]) => {
       if (letters?.has(job) || record.acceptedMs < Infinity) return false;
@@ -116,35 +120,35 @@ export class JobHistory {
     }).map(([job, record]) => `${job}: ${JSON.stringify(record)}`);
   }
 
-  /** Call it once, at the end. Returns what no queue may do. */
+  /** Returns all violations. Call it once, at the end of the test. */
   check(): string[] {
     for (const record of this.#jobs.values()) {
       const { acceptedMs, dateMs, holds, rejectedMs } = record;
       if (holds.length === 0) continue;
       this.count("jobs");
-      if (holds.length > 1) this.count("jobs that came again");
-      if (acceptedMs === Infinity) this.count("jobs whose accept got no answer");
+      if (holds.length > 1) this.count("redelivered jobs");
+      if (acceptedMs === Infinity) this.count("jobs without a confirmed accept");
       for (const [index, hold] of holds.entries()) {
         const fail = (what: string) => this.#failures.push(`${what}: ${JSON.stringify(record)}`);
-        if (hold.dateMs < dateMs) fail("it came early");
-        if (hold.askedMs > acceptedMs) fail("it came after it was accepted");
-        if (hold.askedMs > rejectedMs && hold.gotMs < this.#sentBackMs) {
-          fail("it came after it was rejected");
+        if (hold.dateMs < dateMs) fail("delivered before it was due");
+        if (hold.requestedMs > acceptedMs) fail("delivered after it was accepted");
+        if (hold.requestedMs > rejectedMs && hold.receivedMs < this.#redriveMs) {
+          fail("delivered after it was rejected");
         }
         for (const earlier of holds.slice(0, index)) {
-          if (hold.gotMs >= Math.min(earlier.untilMs, hold.untilMs)) continue;
-          if (!this.#hasDiedBetween(earlier, hold)) fail("two workers had it");
-          else this.count("jobs that two workers had after a leader had died");
+          if (hold.receivedMs >= Math.min(earlier.untilMs, hold.untilMs)) continue;
+          if (!this.#hasDiedBetween(earlier, hold)) fail("leased to two workers");
+          else this.count("jobs leased to two workers after a leader failure");
         }
       }
     }
     return this.#failures;
   }
 
-  #hasDiedBetween(earlier: Hold, later: Hold): boolean {
-    const askedMs = Math.min(earlier.askedMs, later.askedMs);
+  #hasDiedBetween(earlier: Delivery, later: Delivery): boolean {
+    const requestedMs = Math.min(earlier.requestedMs, later.requestedMs);
     return this.#deaths.some(({ fromMs, partition, toMs }) =>
-      partition === later.partition && toMs >= askedMs && fromMs <= later.gotMs
+      partition === later.partition && toMs >= requestedMs && fromMs <= later.receivedMs
     );
   }
 }

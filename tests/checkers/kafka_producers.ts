@@ -1,10 +1,10 @@
 /**
- * Kafka producers with up to five batches without an answer, for simulated and real clusters. They check what they are
- * told, and in the end what is stored.
+ * Kafka producers with up to five batches in flight, for simulated and real clusters. They check each response, and
+ * finally the stored log.
  *
- * Idempotent ones send all of them again after an error, in order. In the end each batch must be in the log once, in
- * order, where the cluster said it is. Plain ones send five at once, and nothing again: what one connection sent must be
- * in its order, and none may be stored behind one that was given up.
+ * Idempotent producers retry all batches in flight after an error, in order. Each batch must end up in the log exactly
+ * once, in order, and at its acknowledged offset. Non-idempotent producers send bursts of five and never retry. The
+ * batches of one connection must be stored in send order, and none may be stored after a failed one.
  *
  * @module
  */
@@ -17,42 +17,42 @@ import { crc32cByTables } from "../../storage/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
 import type { SeededRandom } from "../sim/world/mod.ts";
 
-/** The topic that they write to. Nobody else uses it. */
+/** The topic that the producers write to. No other client uses it. */
 export const PRODUCED_TOPIC = "produced";
 
 const IN_FLIGHT_MAX = 5;
 const MESSAGES_MAX = 4;
 const RECONNECT_MS = 40;
-/** How many batches a producer sends at most before it opens another connection. */
+/** Maximum number of new batches that a producer sends before it reconnects. */
 const BATCHES_PER_CONNECTION_MAX = 40;
 
 /** A connection to a node. */
 export type ProducerClient = Pick<KafkaConnection, "ask" | "close" | "together">;
 
-/** What the producers use. */
+/** Options and dependencies of {@link KafkaProducers}. */
 export interface KafkaProducersParts {
-  /** Every third one is not idempotent. */
+  /** Number of producers. Every third one is not idempotent. */
   producers: number;
-  /** The longest pause between two batches, milliseconds. */
+  /** Maximum delay between two batches, in milliseconds. */
   thinkMsMax: number;
   clock: Clock;
   random: SeededRandom;
   /** Connects a producer to any node. */
   connect: (name: string, random: SeededRandom) => Promise<ProducerClient>;
-  /** Called with each answer. */
+  /** Called for each response. */
   onResponse: (name: string, text: string) => void;
   onFailure: (message: string) => void;
-  /** The offset after the last committed message, if the test knows it. */
+  /** Returns the partition's high watermark, if the test has access to it. */
   highWatermark?: () => number;
 }
 
 interface SentBatch {
-  /** Unique among all producers. The batch has it as its timestamp. */
+  /** Unique across all producers. It is sent as the batch's timestamp. */
   readonly number: number;
   readonly connection: number;
   readonly sequence: number;
   readonly messages: number;
-  /** `null`: not acknowledged. */
+  /** The acknowledged base offset. `null` until the batch is acknowledged. */
   offset: number | null;
 }
 
@@ -62,25 +62,25 @@ interface Producer {
   id: bigint;
   next: number;
   readonly batches: SentBatch[];
-  /** Batches before this one are acknowledged, or are not sent again. */
+  /** Index of the first pending batch. Earlier batches are acknowledged, or won't be retried. */
   settled: number;
 }
 
-/** A connection of a producer. */
+/** A producer's connection. */
 interface Connection {
   readonly client: ProducerClient;
   readonly number: number;
   hasFailed: boolean;
 }
 
-/** Record batches as they are stored, side by side. */
+/** Consecutive record batches in their stored format. */
 export interface StoredBatches {
-  /** Number of their segment. */
+  /** The number of their segment. */
   readonly leaderEpoch: number;
   readonly bytes: Uint8Array;
 }
 
-/** All Kafka producers of one test. */
+/** Runs all Kafka producers of one test, and records the batches that they send. */
 export class KafkaProducers {
   readonly #parts: KafkaProducersParts;
   readonly #producers: Producer[] = [];
@@ -93,12 +93,12 @@ export class KafkaProducers {
     this.#parts = parts;
   }
 
-  /** How many of them still run. */
+  /** Number of producers that are still running. */
   get running(): number {
     return this.#running;
   }
 
-  /** How many batches of idempotent producers were acknowledged. */
+  /** Number of acknowledged batches of the idempotent producers. */
   get acknowledged(): number {
     return this.#producers.filter(({ isIdempotent }) => isIdempotent)
       .reduce((sum, { settled }) => sum + settled, 0);
@@ -114,15 +114,15 @@ export class KafkaProducers {
     }
   }
 
-  /** Sends no new batches. Idempotent producers end when all are acknowledged. */
+  /** Stops sending new batches. Idempotent producers exit once all their batches are acknowledged. */
   stop(): void {
     this.#isProducing = false;
   }
 
   /**
-   * Compares the log, which begins at an offset, with what was sent. What was before it is trimmed.
+   * Compares the log with the batches that were sent. `firstOffset` is the log start offset.
    *
-   * @throws {RecordBatchError} if a batch isn't intact.
+   * @throws {RecordBatchError} if a batch is corrupt.
    */
   check(log: readonly StoredBatches[], firstOffset = 0): string[] {
     const problems: string[] = [];
@@ -143,7 +143,7 @@ export class KafkaProducers {
         const before = own[i - 1]?.batch;
         const isBehind = before !== undefined && before.number > batch.number &&
           (producer.isIdempotent || before.connection === batch.connection);
-        if (isBehind) problems.push(`${textOf(batch)} is stored behind ${textOf(before)}`);
+        if (isBehind) problems.push(`${textOf(batch)} is stored after ${textOf(before)}`);
       });
     }
     return problems;
@@ -161,11 +161,12 @@ export class KafkaProducers {
         const { baseOffset, baseTimestampMs, recordCount } = header;
         if (baseOffset !== offset || header.leaderEpoch !== leaderEpoch) {
           problems.push(
-            `the batch at ${offset} in epoch ${leaderEpoch} says ${baseOffset}, ${header.leaderEpoch}`,
+            `the batch at ${offset} in epoch ${leaderEpoch} has base offset ${baseOffset} and ` +
+              `epoch ${header.leaderEpoch}`,
           );
         }
         const batch = this.#sent[baseTimestampMs];
-        if (batch?.messages !== recordCount) problems.push(`nobody sent the batch at ${offset}`);
+        if (batch?.messages !== recordCount) problems.push(`the batch at ${offset} was never sent`);
         else stored.push({ batch, offset });
         offset += recordCount;
       }
@@ -190,20 +191,20 @@ export class KafkaProducers {
     this.#running--;
   }
 
-  /** Sends what is not acknowledged, and then new batches, until an error or the end of the connection. */
+  /** Resends unacknowledged batches and then sends new ones, until an error occurs or the connection closes. */
   async #produce(producer: Producer, connection: Connection, random: SeededRandom): Promise<void> {
     const { clock, thinkMsMax } = this.#parts;
     const { client } = connection;
     if (producer.isIdempotent && producer.id < 0n) {
       const request = { transactionalId: null };
       const { errorCode, producerId } = await client.ask("InitProducerId", 1, request);
-      if (errorCode !== ERROR_CODES.NONE) throw new Error("no id yet");
+      if (errorCode !== ERROR_CODES.NONE) throw new Error("no producer id yet");
       producer.id = producerId;
     }
     if (!producer.isIdempotent) return await this.#produceInBursts(producer, connection, random);
     let left = 1 + random.below(BATCHES_PER_CONNECTION_MAX);
-    // Sometimes the client ends without reading its last answers.
-    const isRude = random.chance(0.3);
+    // Sometimes the client disconnects without reading its last responses.
+    const abandonsResponses = random.chance(0.3);
     const inFlight: Promise<void>[] = [];
     for (let at = producer.settled; !connection.hasFailed; at++) {
       if (at === producer.batches.length) {
@@ -217,7 +218,7 @@ export class KafkaProducers {
       if (inFlight.length >= IN_FLIGHT_MAX) await inFlight.shift();
       if (random.chance(0.5)) await sleep(clock, random.between(0, thinkMsMax));
     }
-    if (!isRude) await Promise.all(inFlight);
+    if (!abandonsResponses) await Promise.all(inFlight);
   }
 
   async #produceInBursts(
@@ -272,9 +273,9 @@ export class KafkaProducers {
     const { errorCode, baseOffset } = answer;
     onResponse(producer.name, `${textOf(batch)} → ${errorCode} ${baseOffset}`);
     if (errorCode === ERROR_CODES.NONE) {
-      // What a client sends before it hears of an error may arrive long after that.
+      // A batch that the client sent before it received an error may reach the node much later.
       const isBehind = connection.hasFailed && !producer.isIdempotent;
-      if (isBehind) onFailure(`${what} is stored, though one before it was given up`);
+      if (isBehind) onFailure(`${what} is stored, although an earlier batch failed`);
       if ((batch.offset ?? baseOffset) !== baseOffset) {
         onFailure(`${what} is at ${baseOffset}, and was at ${batch.offset}`);
       }
@@ -285,7 +286,7 @@ export class KafkaProducers {
       producer.settled = Math.max(producer.settled, at + 1);
       return;
     }
-    // If all before it are acknowledged, it can't be out of order.
+    // A batch can't be out of order if all earlier batches are acknowledged.
     const isNext = at === producer.settled;
     if (isNext && errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER) {
       onFailure(`${what} is out of order: ${answer.errorMessage}`);

@@ -1,12 +1,12 @@
 /**
- * Compares the entries of a topic with what its producers were told.
+ * Compares the messages of a topic with the responses that its producers received.
  *
  * @module
  */
 
 import type { Attempt } from "./history.ts";
 
-/** One problem that was found. */
+/** A violation of the topic's guarantees. */
 export interface Problem {
   kind: "lost" | "duplicated" | "reordered" | "phantom" | "resurrected";
   value: string;
@@ -14,14 +14,14 @@ export interface Problem {
 }
 
 /**
- * Checks one topic. `read` has all its entries in order, read after the last write. Problems are:
+ * Checks one topic. `read` lists all its messages in order, as read after the last write. The violations are:
  *
  * - lost: acknowledged, but missing;
  * - duplicated: found more than once;
  * - phantom: found, but never sent;
- * - resurrected: found, although the producer was told that the request failed;
- * - reordered: found after an entry that was sent only after this one was acknowledged; or two requests of one
- *   connection are in the wrong order.
+ * - resurrected: found, although the producer received a definite failure;
+ * - reordered: stored after a message that was sent only after this one was acknowledged; or two requests of one
+ *   connection are stored out of order.
  */
 export function checkTopic(attempts: readonly Attempt[], read: readonly string[]): Problem[] {
   const byValue = new Map(attempts.map((attempt) => [attempt.value, attempt]));
@@ -41,7 +41,7 @@ export function checkTopic(attempts: readonly Attempt[], read: readonly string[]
       add("phantom", value, `at ${index}, but never sent`);
       continue;
     }
-    if (attempt.outcome === "failed") add("resurrected", value, `at ${index}, but was refused`);
+    if (attempt.outcome === "failed") add("resurrected", value, `at ${index}, but was rejected`);
     known.push(attempt);
   }
   for (const attempt of attempts) {
@@ -52,7 +52,7 @@ export function checkTopic(attempts: readonly Attempt[], read: readonly string[]
   return [...problems, ...checkRealTimeOrder(known), ...checkWriterOrder(attempts, known)];
 }
 
-/** An entry that was acknowledged before another one was sent must be before it. */
+/** Checks real-time order: a message that was acknowledged before another one was sent must precede it. */
 function checkRealTimeOrder(read: readonly Attempt[]): Problem[] {
   const problems: Problem[] = [];
   let latest: Attempt | undefined;
@@ -69,7 +69,7 @@ function checkRealTimeOrder(read: readonly Attempt[]): Problem[] {
   return problems;
 }
 
-/** Entries of one connection must be in the order of their requests. */
+/** Checks that the messages of one connection are stored in request order. */
 function checkWriterOrder(attempts: readonly Attempt[], read: readonly Attempt[]): Problem[] {
   const numbers = new Map(attempts.map((attempt, number) => [attempt, number]));
   const lastOf = new Map<string, Attempt>();
@@ -89,10 +89,10 @@ function checkWriterOrder(attempts: readonly Attempt[], read: readonly Attempt[]
   return problems;
 }
 
-/** How many problems are shown at most. */
+/** Maximum number of violations to print. */
 const PROBLEMS_SHOWN_MAX = 10;
 
-/** Problems as text for a failed assertion. Empty if there are none. */
+/** Formats violations for an assertion message. Returns "" if there are none. */
 export function describeProblems(problems: readonly Problem[]): string {
   const lines = problems.slice(0, PROBLEMS_SHOWN_MAX)
     .map(({ kind, value, message }) => `${kind}: ${value.slice(0, 60)} ${message}`);

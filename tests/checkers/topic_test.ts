@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { checkTopic, describeProblems } from "./topic.ts";
 import { type Attempt, History, type Outcome } from "./history.ts";
 
-/** Makes attempts. By default each value has a writer of its own. */
+/** Creates attempts. By default each value has its own connection. */
 function attemptsOf(
   list: [value: string, outcome: Outcome, startMs: number, endMs: number, writer?: string][],
 ): Attempt[] {
@@ -26,32 +26,32 @@ const THREE = attemptsOf([
   ["c", "ok", 4, 5],
 ]);
 
-Deno.test("checkTopic() accepts a topic that has all acknowledged entries in order", () => {
+Deno.test("checkTopic() accepts a topic that has all acknowledged messages in order", () => {
   assert.deepEqual(kindsOf(THREE, ["a", "b", "c"]), []);
   assert.deepEqual(kindsOf(THREE, ["a", "c"]), [], "an entry with unknown outcome may be missing");
   assert.deepEqual(kindsOf(THREE, ["a", "c", "b"]), [], "or be appended at any later time");
 });
 
-Deno.test("checkTopic() finds lost entries", () => {
+Deno.test("checkTopic() detects lost messages", () => {
   assert.deepEqual(kindsOf(THREE, ["b", "c"]), ["lost a"]);
   assert.deepEqual(kindsOf(THREE, []), ["lost a", "lost c"]);
 });
 
-Deno.test("checkTopic() finds duplicates, acknowledged or not", () => {
+Deno.test("checkTopic() detects duplicates, acknowledged or not", () => {
   assert.deepEqual(kindsOf(THREE, ["a", "b", "b", "c", "a"]), ["duplicated b", "duplicated a"]);
 });
 
-Deno.test("checkTopic() finds entries that were never sent", () => {
+Deno.test("checkTopic() detects messages that were never sent", () => {
   assert.deepEqual(kindsOf(THREE, ["a", "x", "c"]), ["phantom x"]);
 });
 
-Deno.test("checkTopic() finds entries whose producer was told that they failed", () => {
+Deno.test("checkTopic() detects stored messages whose request failed", () => {
   const attempts = attemptsOf([["a", "failed", 0, 1]]);
   assert.deepEqual(kindsOf(attempts, ["a"]), ["resurrected a"]);
   assert.deepEqual(kindsOf(attempts, []), []);
 });
 
-Deno.test("checkTopic() finds entries that are before an older acknowledged one", () => {
+Deno.test("checkTopic() detects messages that precede an earlier acknowledged one", () => {
   assert.deepEqual(kindsOf(THREE, ["c", "a"]), ["reordered a"]);
   assert.deepEqual(
     kindsOf(THREE, ["b", "a", "c"]),
@@ -62,17 +62,17 @@ Deno.test("checkTopic() finds entries that are before an older acknowledged one"
   assert.deepEqual(
     kindsOf(overlapping, ["b", "a"]),
     [],
-    "simultaneous requests may have any order",
+    "concurrent requests may be stored in any order",
   );
 });
 
-Deno.test("checkTopic() finds entries of one connection in the wrong order", () => {
+Deno.test("checkTopic() detects reordered messages of one connection", () => {
   const pipelined = attemptsOf([["a", "ok", 0, 5, "w"], ["b", "ok", 1, 6, "w"]]);
   assert.deepEqual(kindsOf(pipelined, ["b", "a"]), ["reordered a"]);
   assert.deepEqual(kindsOf(pipelined, ["a", "b"]), []);
 });
 
-Deno.test("checkTopic() accepts every history of a correct log, and none with a planted fault", () => {
+Deno.test("checkTopic() accepts every history of a correct log, and none with an injected fault", () => {
   const run = fc.array(
     fc.record({ outcome: fc.constantFrom<Outcome>("ok", "failed", "unknown"), kept: fc.boolean() }),
     { minLength: 2, maxLength: 30 },
@@ -99,7 +99,7 @@ Deno.test("checkTopic() accepts every history of a correct log, and none with a 
   }));
 });
 
-Deno.test("describeProblems() names the first ten and counts the rest", () => {
+Deno.test("describeProblems() lists the first ten violations and counts the rest", () => {
   const problems = checkTopic([], Array.from({ length: 12 }, (_, i) => `v${i}`));
   const lines = describeProblems(problems).split("\n");
   assert.equal(lines.length, 11);

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import type { LocalNode } from "../../tools/local/local_node.ts";
 import {
-  askHttp,
-  askOnce,
   drainTopic,
   killAll,
   nodesOf,
   pause,
   READY_TIMEOUT_MS,
   registerTopics,
+  requestHttp,
+  requestOnce,
   stateOf,
   until,
   withCluster,
@@ -16,16 +16,16 @@ import {
 
 const ENVIRONMENT = { WALRUS_MONITOR_CHECK_MS: "500" };
 const LONG_BYTES = 2 * 1024 * 1024;
-/** Longer than a successful recovery takes. */
+/** Longer than a successful segment recovery takes. */
 const STUCK_MS = 3000;
 
-/** Flips a bit in the last copy of `text` on disk. Then the node can't know where its log ended. */
+/** Flips a bit in the last occurrence of `text` on disk, so that the node can't determine its log end offset. */
 async function corruptLast(dataDir: string, text: string): Promise<void> {
   let isFound = false;
   for await (const { name } of Deno.readDir(dataDir)) {
     if (!name.startsWith("data-")) continue;
     const bytes = await Deno.readFile(`${dataDir}/${name}`);
-    // One character per byte, so that the indexes are the same.
+    // Latin-1 has one character per byte, so string indexes equal byte offsets.
     const at = new TextDecoder("latin1").decode(bytes).lastIndexOf(text);
     if (at < 0) continue;
     using file = await Deno.open(`${dataDir}/${name}`, { write: true });
@@ -36,17 +36,17 @@ async function corruptLast(dataDir: string, text: string): Promise<void> {
   assert.ok(isFound, `${text} in ${dataDir}`);
 }
 
-Deno.test("A segment with a dead and an uncertain replica is recovered only after an operator accepts the loss, which is reported", async () => {
+Deno.test("A segment with one dead and one uncertain replica is recovered only after an operator accepts the data loss, and the loss is reported", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const [first, second, third] = running.nodes as [LocalNode, LocalNode, LocalNode];
     const port = second.options.clientPort;
     await registerTopics(port, ["t"]);
     const values = Array.from({ length: 20 }, (_, i) => `entry-${i}-`);
-    // Long ones aren't in the journal. A damaged journal would keep the node from starting.
+    // Large messages bypass the journal. A corrupt journal would prevent the node from starting.
     values.push("last".repeat(LONG_BYTES / 4));
-    for (const value of values) assert.equal(await askOnce(port, `PUT t ${value}`), "OK");
+    for (const value of values) assert.equal(await requestOnce(port, `PUT t ${value}`), "OK");
     const { current_segment: segment } = await stateOf(port, "t");
-    const giveUp = () => askHttp(port, "DELETE /v1/nodes/1?acceptLoss=true");
+    const giveUp = () => requestHttp(port, "DELETE /v1/nodes/1?acceptLoss=true");
     await assert.rejects(giveUp(), /node 1 is still running/);
     await registerTopics(port, ["written-later"]);
     await killAll(running.nodes);
@@ -55,10 +55,12 @@ Deno.test("A segment with a dead and an uncertain replica is recovered only afte
     for (const node of [second, third]) node.start();
     for (const node of [second, third]) await node.ready({ timeoutMs: READY_TIMEOUT_MS });
     const tells = () =>
-      [2, 3].some((id) => running.logOf(id).some((line) => /can't be recovered yet/.test(line)));
+      [2, 3].some((id) =>
+        running.logOf(id).some((line) => /failed to recover (a segment|segments)/.test(line))
+      );
     await until("the recovery lacks replicas", tells);
 
-    await askHttp(port, "DELETE /v1/nodes/1");
+    await requestHttp(port, "DELETE /v1/nodes/1");
     await pause(STUCK_MS);
     assert.equal((await stateOf(port, "t")).current_segment, segment, "it is not recovered yet");
     assert.ok((await nodesOf(port)).some(({ id }) => id === first.options.nodeId));
@@ -72,7 +74,7 @@ Deno.test("A segment with a dead and an uncertain replica is recovered only afte
     assert.equal(counts[segment], values.length);
     assert.equal(segments[segment]!.may_have_lost, true);
     await until("the node is gone", async () => (await nodesOf(port)).every(({ id }) => id !== 1));
-    assert.equal(await askOnce(port, "PUT t more"), "OK");
+    assert.equal(await requestOnce(port, "PUT t more"), "OK");
     assert.deepEqual(await drainTopic("t", [port]), [...values, "more"]);
   });
 });

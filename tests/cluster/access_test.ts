@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { readPem } from "../../cli/common/mod.ts";
 import { type ClientOptions, WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import {
-  askOnce,
   READY_TIMEOUT_MS,
+  requestOnce,
   type RunningCluster,
   STOP_TIMEOUT_MS,
   until,
@@ -18,7 +18,7 @@ const test = testThatNeeds("openssl");
 
 const MESSAGES = 200;
 
-/** Runs a test with three nodes that need TLS and a password. */
+/** Runs a test with three nodes that require TLS and a password. */
 async function withGuardedCluster(
   test: (
     running: RunningCluster,
@@ -54,7 +54,7 @@ async function readAll(client: WalrusClient): Promise<string[]> {
 /** Tries to use the cluster with these options. Returns "accepted" or the error. */
 async function tryWith(addresses: string, options: ClientOptions): Promise<string> {
   try {
-    await using client = await WalrusClient.connect(addresses, { ...PATIENT, ...options });
+    await using client = await WalrusClient.connect(addresses, { ...LONG_TIMEOUT, ...options });
     await client.register("other");
     return "accepted";
   } catch (error) {
@@ -62,10 +62,13 @@ async function tryWith(addresses: string, options: ClientOptions): Promise<strin
   }
 }
 
-test("A cluster with TLS and a password works, also while a node is down", async () => {
+test("A cluster with TLS and a password serves clients, even while a node is down", async () => {
   await withGuardedCluster(async ({ cluster, nodes, restart }, { tls }) => {
     const access = { password: "first", tls: tls! };
-    await using client = await WalrusClient.connect(cluster.addresses, { ...PATIENT, ...access });
+    await using client = await WalrusClient.connect(cluster.addresses, {
+      ...LONG_TIMEOUT,
+      ...access,
+    });
     await client.register("logs");
     const puts = (from: number) =>
       Promise.all(Array.from({ length: MESSAGES }, (_, i) => client.put("logs", `${from + i}`)));
@@ -78,18 +81,25 @@ test("A cluster with TLS and a password works, also while a node is down", async
   });
 });
 
-test("Clients and nodes without the password or TLS are refused with a reason", async () => {
+test("Clients and nodes without the password or TLS are rejected with a reason", async () => {
   await withGuardedCluster(async (running, { tls, password }) => {
     const { cluster: { addresses }, clientPorts: [port] } = running;
     assert.equal(await tryWith(addresses, { tls: tls!, password: "first" }), "accepted");
     assert.match(await tryWith(addresses, { tls: tls! }), /^password required: send AUTH/);
-    assert.match(await tryWith(addresses, { tls: tls!, password: "x" }), /wrong password/);
+    assert.match(
+      await tryWith(addresses, { tls: tls!, password: "x" }),
+      /invalid username or password/,
+    );
     assert.match(
       await tryWith(addresses, { password: "first" }),
       /The node uses TLS: connect with/,
     );
     assert.match(await tryWith(addresses, { tls: {}, password: "first" }), /certificate/);
-    assert.doesNotMatch(await askOnce(port!, "METRICS"), /\{/, "nothing is answered without TLS");
+    assert.doesNotMatch(
+      await requestOnce(port!, "METRICS"),
+      /\{/,
+      "nothing is answered without TLS",
+    );
 
     const strangers = [
       {
@@ -115,10 +125,10 @@ test("Clients and nodes without the password or TLS are refused with a reason", 
   });
 });
 
-test("The password can be changed one node at a time, without an interruption for clients", async () => {
+test("The password can be rotated one node at a time, without downtime", async () => {
   await withGuardedCluster(async ({ cluster, nodes }, { tls, password }) => {
     const { addresses } = cluster;
-    /** Restarts one node after the other with a new password file. */
+    /** Performs a rolling restart with a new password file. */
     const rollTo = async (lines: string, told: string) => {
       await Deno.writeTextFile(password, lines);
       for (const node of nodes) {
@@ -132,7 +142,7 @@ test("The password can be changed one node at a time, without an interruption fo
       }
     };
     await using client = await WalrusClient.connect(addresses, {
-      ...PATIENT,
+      ...LONG_TIMEOUT,
       tls: tls!,
       password: "first",
     });
@@ -143,9 +153,12 @@ test("The password can be changed one node at a time, without an interruption fo
     await rollTo("second\nfirst\n", "second");
     await client.put("logs", "both are still valid");
     await rollTo("second\n", "second");
-    assert.match(await tryWith(addresses, { tls: tls!, password: "first" }), /wrong password/);
+    assert.match(
+      await tryWith(addresses, { tls: tls!, password: "first" }),
+      /invalid username or password/,
+    );
     await using newer = await WalrusClient.connect(addresses, {
-      ...PATIENT,
+      ...LONG_TIMEOUT,
       tls: tls!,
       password: "second",
     });

@@ -3,7 +3,6 @@ import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { PIPELINED_MAX } from "../../server/protocols/http/http_session.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
-  askOnce,
   fetchValues,
   frame,
   memoryMiB,
@@ -11,6 +10,7 @@ import {
   produceValues,
   RawClient,
   READY_TIMEOUT_MS,
+  requestOnce,
   type RunningCluster,
   stepsOf,
   until,
@@ -18,10 +18,10 @@ import {
 } from "./mod.ts";
 
 const FRAME_BYTES_MAX = 16 * 1024 * 1024;
-/** How much a node's memory may grow in any of these tests. */
+/** Maximum growth of a node's memory in each of these tests. */
 const GROWTH_MIB_MAX = 300;
 const IDLE_CONNECTIONS = 10_000;
-/** File descriptors that a process needs in addition. */
+/** File descriptors that a process needs besides those for client connections. */
 const SPARE_DESCRIPTORS = 500;
 
 function lengthOnly(lengthBytes: number): Uint8Array {
@@ -31,28 +31,28 @@ function lengthOnly(lengthBytes: number): Uint8Array {
 }
 
 /**
- * Sends the largest message. On a slow machine, allocating its memory can block a node so long that others take it for
- * dead. Then the outcome is unknown, and the message is sent again.
+ * Sends a message of the maximum size. On a slow host, allocating its memory can block a node until its peers consider
+ * it down. The outcome is then unknown, and the request is retried.
  */
 async function putLargest(port: number, request: Uint8Array): Promise<void> {
   const PUTS_MAX = 5;
   for (let puts = 1;; puts++) {
-    const answer = await askOnce(port, request);
+    const answer = await requestOnce(port, request);
     if (answer === "OK") return;
     assert.ok(answer.startsWith("ERR outcome unknown: ") && puts < PUTS_MAX, answer.slice(0, 200));
-    await until("the topic is empty", async () => await askOnce(port, "GET logs") === "EMPTY");
+    await until("the topic is empty", async () => await requestOnce(port, "GET logs") === "EMPTY");
   }
 }
 
 /** Checks that all nodes still serve other clients. */
-async function assertUnharmed(running: RunningCluster): Promise<void> {
+async function assertStillServing(running: RunningCluster): Promise<void> {
   for (const port of running.clientPorts) {
-    assert.equal(await askOnce(port, "PUT logs still here"), "OK");
-    assert.equal(await askOnce(port, "GET logs"), "OK still here");
+    assert.equal(await requestOnce(port, "PUT logs still here"), "OK");
+    assert.equal(await requestOnce(port, "GET logs"), "OK still here");
   }
 }
 
-/** How much the first node's memory grows: resident or allocated memory, whichever grows more. */
+/** Measures the first node's memory growth during `abuse`: resident or allocated memory, whichever grows more. */
 async function growthOf(running: RunningCluster, abuse: () => Promise<void>): Promise<number> {
   const node = running.nodes[0]!;
   const measure = () => Promise.all([memoryMiB(node, "VmRSS"), memoryMiB(node, "VmData")]);
@@ -70,13 +70,13 @@ async function filesLimit(): Promise<number> {
 const limit = await filesLimit();
 const canOpenMany = limit >= IDLE_CONNECTIONS + SPARE_DESCRIPTORS;
 
-Deno.test("Bad input from clients", async (t) => {
+Deno.test("Malformed and abusive client input", async (t) => {
   const step = stepsOf(t);
   await withCluster({}, async (running) => {
     const port = running.clientPorts[0]!;
-    assert.equal(await askOnce(port, "REGISTER logs"), "OK");
+    assert.equal(await requestOnce(port, "REGISTER logs"), "OK");
 
-    await step("An impossible length gets one error, then the connection is closed", async () => {
+    await step("An invalid length gets one error, then the connection is closed", async () => {
       for (const lengthBytes of [FRAME_BYTES_MAX + 1, 2 ** 31, 2 ** 32 - 1]) {
         const client = await RawClient.connect(port);
         await client.sendBytes(lengthOnly(lengthBytes));
@@ -84,11 +84,11 @@ Deno.test("Bad input from clients", async (t) => {
         assert.equal(await client.receive(), "(closed)");
         client.close();
       }
-      await assertUnharmed(running);
+      await assertStillServing(running);
     });
 
     await step(
-      "Requests before an impossible length are answered",
+      "Requests that precede an invalid length get their responses",
       async () => {
         const client = await RawClient.connect(port);
         await client.sendBytes(frame("PUT logs still here"));
@@ -96,17 +96,17 @@ Deno.test("Bad input from clients", async (t) => {
         assert.equal(await client.receive(), "OK");
         assert.match(await client.receive(), /^ERR /);
         assert.equal(await client.receive(), "(closed)");
-        assert.equal(await askOnce(port, "GET logs"), "OK still here");
+        assert.equal(await requestOnce(port, "GET logs"), "OK still here");
       },
     );
 
-    await step("A frame of the largest length is accepted", async () => {
+    await step("A frame of the maximum size is accepted", async () => {
       const request = new Uint8Array(FRAME_BYTES_MAX).fill(0x61);
       request.set(new TextEncoder().encode("PUT logs "));
-      // Through every node, since a forwarded request gets longer.
+      // Send it through every node, because forwarding makes a request larger.
       for (const anyPort of running.clientPorts) {
         await putLargest(anyPort, request);
-        const answer = await askOnce(anyPort, "GET logs");
+        const answer = await requestOnce(anyPort, "GET logs");
         assert.equal(answer.length, "OK ".length + FRAME_BYTES_MAX - "PUT logs ".length);
       }
     });
@@ -120,9 +120,9 @@ Deno.test("Bad input from clients", async (t) => {
       }
       clients[0]!.close();
       clients[2]!.close();
-      await assertUnharmed(running);
+      await assertStillServing(running);
       for (const client of clients) client.close();
-      await assertUnharmed(running);
+      await assertStillServing(running);
     });
 
     await step("A node doesn't allocate memory for a frame before its bytes arrive", async () => {
@@ -134,13 +134,13 @@ Deno.test("Bad input from clients", async (t) => {
           await client.sendBytes(new TextEncoder().encode("PUT logs "));
           clients.push(client);
         }
-        await assertUnharmed(running);
+        await assertStillServing(running);
       });
       for (const client of clients) client.close();
       assert.ok(growthMiB < GROWTH_MIB_MAX, `grew by ${growthMiB} MiB`);
     });
 
-    await step("A client that never reads responses doesn't fill the memory", async () => {
+    await step("A client that never reads responses can't exhaust memory", async () => {
       const client = await RawClient.connect(port);
       const requests = new Uint8Array(1024 * 1024);
       const one = frame("METRICS");
@@ -154,15 +154,15 @@ Deno.test("Bad input from clients", async (t) => {
           }
         })().catch(() => {}).finally(() => isSending = false);
         const endMs = Date.now() + 5000;
-        while (isSending && Date.now() < endMs) await assertUnharmed(running);
-        await assertUnharmed(running);
+        while (isSending && Date.now() < endMs) await assertStillServing(running);
+        await assertStillServing(running);
         client.close();
         await sending;
       });
       assert.ok(growthMiB < GROWTH_MIB_MAX, `grew by ${growthMiB} MiB`);
     });
 
-    await step("Garbage on the port for nodes doesn't affect clients", async () => {
+    await step("Garbage on the inter-node port doesn't affect clients", async () => {
       const raftPort = running.nodes[0]!.options.raftPort;
       for (const bytes of [frame("PUT logs x"), new Uint8Array(5000).fill(0xff)]) {
         const client = await RawClient.connect(raftPort);
@@ -170,7 +170,7 @@ Deno.test("Bad input from clients", async (t) => {
         assert.equal(await client.receiveBytes(), null);
         client.close();
       }
-      await assertUnharmed(running);
+      await assertStillServing(running);
     });
   });
 });
@@ -182,23 +182,23 @@ Deno.test({
   fn: async () => {
     await withCluster({}, async (running) => {
       const port = running.clientPorts[0]!;
-      assert.equal(await askOnce(port, "REGISTER logs"), "OK");
+      assert.equal(await requestOnce(port, "REGISTER logs"), "OK");
       const idle: RawClient[] = [];
       const growthMiB = await growthOf(running, async () => {
         for (let i = 0; i < IDLE_CONNECTIONS; i++) idle.push(await RawClient.connect(port));
-        await assertUnharmed(running);
+        await assertStillServing(running);
       });
       assert.ok(growthMiB < 2 * GROWTH_MIB_MAX, `grew by ${growthMiB} MiB`);
       assert.equal(await idle[0]!.ask("PUT logs from the first"), "OK");
       assert.equal(await idle.at(-1)!.ask("GET logs"), "OK from the first");
       for (const client of idle) client.close();
-      await assertUnharmed(running);
+      await assertStillServing(running);
     });
   },
 });
 
 const CLIENTS = 1000;
-/** Each client sends one of these requests again and again. Responses have up to 1 MiB. */
+/** Each client repeats one of these requests. A response has up to 1 MiB. */
 const REQUESTS = [
   ...["METRICS", "GET t", "STATE t"].map((request) => frame(request)),
   ...[0, 100].map((offset) =>
@@ -207,11 +207,11 @@ const REQUESTS = [
     )
   ),
 ];
-/** With more, a node closes an HTTP connection at once. */
+/** A node immediately closes an HTTP connection with more pipelined requests than this. */
 const REQUESTS_EACH = PIPELINED_MAX;
 /**
- * How much a node's memory may grow. It needs some 100 MiB for these clients. The rest is for garbage that is
- * collected late on a busy machine. Without a limit it would be 100 MiB for each client that fetches.
+ * Maximum growth of a node's memory. These clients need about 100 MiB. The remainder allows for late garbage collection
+ * on a busy host. Without backpressure, each fetching client would cost 100 MiB.
  */
 const UNREAD_GROWTH_MIB_MAX = 1024;
 
@@ -219,8 +219,8 @@ Deno.test("With a thousand clients that never read responses, a node's memory st
   await withCluster({}, async (running) => {
     const [port] = running.clientPorts as [number];
     const node = running.nodes[0]!;
-    assert.equal(await askOnce(port, "REGISTER t"), "OK");
-    assert.equal(await askOnce(port, "REGISTER other"), "OK");
+    assert.equal(await requestOnce(port, "REGISTER t"), "OK");
+    assert.equal(await requestOnce(port, "REGISTER other"), "OK");
     for (let i = 0; i < 20; i++) {
       const batch = Array.from({ length: 1000 }, () => "x".repeat(1000));
       assert.equal(await produceValues(port, "t", batch), i * 1000);
@@ -244,7 +244,7 @@ Deno.test("With a thousand clients that never read responses, a node's memory st
       const client = await RawClient.connect(port);
       clients.push(client);
       const requests = REQUESTS[i % REQUESTS.length]!;
-      // The write may never complete. Closing the connection ends it.
+      // The write may never complete. Closing the connection cancels it.
       client.sendBytes(repeated(requests, REQUESTS_EACH)).catch(() => {});
       if (i % 100 === 99) await assertServed();
     }
@@ -254,7 +254,7 @@ Deno.test("With a thousand clients that never read responses, a node's memory st
     }
     for (const client of clients) client.close();
     other.close();
-    assert.equal(await askOnce(port, "PUT other y"), "OK");
+    assert.equal(await requestOnce(port, "PUT other y"), "OK");
     assert.ok(most - before < UNREAD_GROWTH_MIB_MAX, `grew from ${before} to ${most} MiB`);
   });
 });
@@ -265,18 +265,18 @@ function repeated(bytes: Uint8Array, times: number): Uint8Array {
   return all;
 }
 
-/** The node's limit of open files. */
+/** The node's open file limit. */
 const DESCRIPTORS = 256;
 
 testThatNeeds("sh")(
-  "A node survives clients that use all its file descriptors, and then serves all ports again",
+  "A node survives file descriptor exhaustion, and then serves all ports again",
   async () => {
     const dataDir = await Deno.makeTempDir({ prefix: "walrus-test-" });
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const script = `ulimit -n ${DESCRIPTORS}; exec "$@"`;
     const prefix = ["sh", "-c", script, "sh"];
-    const place = { host: "127.0.0.1", joinHost: "127.0.0.1", prefix };
-    const node = new LocalNode({ nodeId: 1, dataDir, raftPort, clientPort, place });
+    const namespace = { host: "127.0.0.1", joinHost: "127.0.0.1", prefix };
+    const node = new LocalNode({ nodeId: 1, dataDir, raftPort, clientPort, namespace });
     const connections: Deno.Conn[] = [];
     const crowd = async (port: number) => {
       for (let i = 0; i < DESCRIPTORS; i++) connections.push(await Deno.connect({ port }));
@@ -289,12 +289,12 @@ testThatNeeds("sh")(
       node.start();
       await node.ready({ timeoutMs: READY_TIMEOUT_MS });
       await crowd(clientPort);
-      const scraped = scrape(); // waits in the kernel's queue
-      await crowd(raftPort).catch(() => {}); // these wait, too, until the queue is full
+      const scraped = scrape(); // waits in the listen backlog
+      await crowd(raftPort).catch(() => {}); // these wait there, too, until the backlog is full
       assert.ok(node.isRunning);
       for (const connection of connections) connection.close();
       assert.equal((await scraped).status, 200);
-      await until("a topic", async () => (await askOnce(clientPort, "REGISTER t")) === "OK");
+      await until("a topic", async () => (await requestOnce(clientPort, "REGISTER t")) === "OK");
       assert.equal((await scrape()).status, 200);
       assert.ok(node.isRunning);
     } finally {

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { askOnce, fetchTopic, pause, produceValues, until, withCluster } from "./mod.ts";
+import { fetchTopic, pause, produceValues, requestOnce, until, withCluster } from "./mod.ts";
 
 /** Small segments, so that rollovers happen during batches. */
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "200" };
 const WRITERS = 18;
-/** How many batches must be acknowledged between two kills. */
+/** Minimum number of acknowledged batches between two kills. */
 const BETWEEN_KILLS = 40;
 /**
- * The sizes of batches: number of entries, and bytes per entry. The last one is longer than a message to a replica.
+ * Batch sizes, as message count and bytes per message. The last batch exceeds the size of one replication request.
  */
 const SHAPES = [[3, 20], [40, 700], [1, 5], [12, 30_000], [7, 0], [30, 60_000], [
   9,
@@ -18,11 +18,11 @@ const SHAPES = [[3, 20], [40, 700], [1, 5], [12, 30_000], [7, 0], [30, 60_000], 
 interface Attempt {
   name: string;
   entries: number;
-  /** The offset that was answered. `null`: unknown. */
+  /** The acknowledged offset. `null` if the outcome is unknown. */
   offset: number | null;
 }
 
-/** Appends batches until it is stopped. After a failure it uses the next node. */
+/** Appends batches until it is stopped. After a failure it switches to the next node. */
 async function write(
   name: string,
   options: { ports: readonly number[]; attempts: Attempt[]; isStopping: () => boolean },
@@ -43,7 +43,7 @@ async function write(
   }
 }
 
-/** Checks that every batch is complete or absent, and that acknowledged ones are at their offset. */
+/** Checks that every batch is complete or absent, and that acknowledged batches are at their offsets. */
 function check(read: readonly string[], attempts: readonly Attempt[]): void {
   const byName = new Map(attempts.map((attempt) => [attempt.name, attempt]));
   const seen = new Set<string>();
@@ -69,7 +69,7 @@ Deno.test("After kill -9 of leaders, each batch is complete or absent", async ()
     const ports = running.clientPorts;
     const attempts: Attempt[] = [];
     let isStopping = false;
-    assert.equal(await askOnce(ports[0]!, "REGISTER t"), "OK");
+    assert.equal(await requestOnce(ports[0]!, "REGISTER t"), "OK");
     const acknowledged = () => attempts.filter(({ offset }) => offset !== null).length;
     const more = async () => {
       const goal = acknowledged() + BETWEEN_KILLS;
@@ -81,7 +81,7 @@ Deno.test("After kill -9 of leaders, each batch is complete or absent", async ()
     );
     for (let round = 0; round < 4; round++) {
       await more();
-      const { leader_node } = JSON.parse(await askOnce(ports[round % 3]!, "STATE t"));
+      const { leader_node } = JSON.parse(await requestOnce(ports[round % 3]!, "STATE t"));
       await running.nodes[leader_node - 1]!.kill();
       await more();
       await running.restart();
@@ -95,11 +95,11 @@ Deno.test("After kill -9 of leaders, each batch is complete or absent", async ()
   });
 });
 
-Deno.test("After kill -9 of all nodes at once, each batch is complete or absent", async () => {
+Deno.test("After a simultaneous kill -9 of all nodes, each batch is complete or absent", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const ports = running.clientPorts;
     const attempts: Attempt[] = [];
-    assert.equal(await askOnce(ports[0]!, "REGISTER t"), "OK");
+    assert.equal(await requestOnce(ports[0]!, "REGISTER t"), "OK");
     for (let round = 0; round < 4; round++) {
       let isStopping = false;
       const writers = Array.from(

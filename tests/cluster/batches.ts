@@ -1,5 +1,5 @@
 /**
- * Record batches by HTTP, through one node and without retries. They share no code with `client/`.
+ * Produces and fetches record batches over HTTP, through one node and without retries. Shares no code with `client/`.
  *
  * @module
  */
@@ -8,13 +8,13 @@ import assert from "node:assert/strict";
 import { batchesIn, readMessages } from "../../server/records/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 
-/** `name` is a topic with one partition, or a partition like `logs/3`. */
+/** Returns the URL for `name`: a single-partition topic, or a partition such as `logs/3`. */
 function urlOf(port: number, name: string): string {
   const [topic, partition = 0] = name.split("/");
   return `http://127.0.0.1:${port}/v1/topics/${topic}/batches?partition=${partition}`;
 }
 
-/** Produces one batch, and returns its offset. `null`: the response is an error, or is lost. */
+/** Produces one batch, and returns its offset. Returns `null` after an error or a lost response. */
 export function produceValues(
   port: number,
   name: string,
@@ -27,7 +27,7 @@ export function produceValues(
     .catch(() => null);
 }
 
-/** Fetches once. `query` has more parameters, like `waitMs=100`. With an error there are no values. */
+/** Sends one fetch. `query` adds parameters, such as `waitMs=100`. After an error the result has no values. */
 export async function fetchValues(
   port: number,
   name: string,
@@ -44,7 +44,7 @@ export async function fetchValues(
   return { status: response.status, values: messages.map(({ value }) => decoder.decode(value!)) };
 }
 
-/** Fetches all values of a topic from one node, from offset 0 on. */
+/** Fetches all values of a topic from one node, starting at offset 0. */
 export async function fetchTopic(topic: string, port: number, query = ""): Promise<string[]> {
   for (const read: string[] = [];;) {
     const { status, values } = await fetchValues(port, topic, { offset: read.length, query });

@@ -1,12 +1,12 @@
 /**
- * Creates certificates for tests, so that the repository has no keys.
+ * Creates certificates for tests, so that the repository contains no private keys.
  *
  * @module
  */
 
 /** Paths of PEM files. */
 export interface Certificates {
-  /** The authority's certificate. */
+  /** The CA certificate. */
   authority: string;
   certificate: string;
   key: string;
@@ -14,7 +14,7 @@ export interface Certificates {
 
 const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"];
 
-/** Creates an authority and a certificate for 127.0.0.1, with the commands of spec/OPERATIONS.md. */
+/** Creates a CA and a certificate for 127.0.0.1, with the commands from the security guide. */
 export async function makeCertificates(folder: string): Promise<Certificates> {
   const authority = `${folder}/ca.crt`;
   const certificate = `${folder}/node.crt`;

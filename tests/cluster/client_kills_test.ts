@@ -1,13 +1,14 @@
 /**
- * Consumer groups of all kinds and an idempotent producer, while nodes and members are killed in turns. The Kafka clients
- * are librdkafka, which `tests/conformance/kafka/install.sh python` installs. `WALRUS_TEST_EFFORT=10` makes it ten minutes.
+ * Runs consumer groups of both protocols and an idempotent producer, while nodes and members are killed alternately.
+ * The clients use librdkafka, which `tests/conformance/kafka/install.sh python` installs. With `WALRUS_TEST_EFFORT=10`
+ * the test runs for ten minutes.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { skippable, withinTime } from "../helpers/world/mod.ts";
 import { GroupWork } from "../checkers/group_work.ts";
 import {
@@ -26,12 +27,12 @@ import {
 
 const TOPIC = "orders";
 const PARTITIONS = 4;
-/** Each group's name is the protocol of its members. */
+/** Each group is named after its group protocol. */
 const GROUPS = ["classic", "consumer"] as const;
 const MEMBERS = 2;
-/** How many messages each group handles between two kills. */
+/** Number of messages that each group processes between two kills. */
 const BETWEEN_KILLS = 300;
-/** Rollovers happen all the time: segments are small, and a node that returns soon gets its share to lead. */
+/** Causes constant rollovers: segments are small, and a restarted node soon regains leadership. */
 const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: "1000",
   WALRUS_MONITOR_CHECK_MS: "500",
@@ -42,17 +43,17 @@ const CLIENT = [PYTHON, clientSource("under_kills.py")];
 
 type GroupName = (typeof GROUPS)[number];
 
-/** The clients, and what they tell. */
+/** Runs the client processes, and records their reports. */
 class Clients {
   readonly work: Readonly<Record<GroupName, GroupWork>> = {
     classic: new GroupWork(),
     consumer: new GroupWork(),
   };
-  /** What the producer was told, by place: `2/17`. */
+  /** Acknowledged values, by partition and offset, such as `2/17`. */
   readonly acknowledged: Map<string, string> = new Map();
-  /** Messages that the producer knows to be stored, but not where. */
+  /** Messages that were acknowledged without an offset. */
   readonly #unplaced: { partition: string; value: string }[] = [];
-  /** What the topic has in the end, by place. */
+  /** The final content of the topic, by partition and offset. */
   readonly read: Map<string, string> = new Map();
   readonly errors: string[] = [];
   readonly #addresses: string;
@@ -89,7 +90,7 @@ class Clients {
     });
   }
 
-  /** Kills the oldest member of a group of Kafka clients, and starts another one. */
+  /** Kills the oldest member of a group, and starts a new one. */
   async replaceMember(group: GroupName): Promise<void> {
     const [name, member] = [...this.#members].find(([name]) => name.startsWith(group))!;
     this.#members.delete(name);
@@ -98,13 +99,13 @@ class Clients {
     this.#startMember(group);
   }
 
-  /** Waits until each group has handled more messages. */
+  /** Waits until each group has processed `more` additional messages. */
   async untilHandled(more: number, what: string): Promise<void> {
     const goals = GROUPS.map((group) => [group, this.work[group].count + more] as const);
     for (const [group, goal] of goals) await this.#until(group, goal, what);
   }
 
-  /** Waits until each group has handled all that is acknowledged now. So no partition is forgotten. */
+  /** Waits until each group has processed all messages acknowledged so far, which proves that no partition is stuck. */
   async untilCaughtUp(): Promise<void> {
     const size = this.acknowledged.size + this.#unplaced.length;
     for (const group of GROUPS) await this.#until(group, size, "up to the end");
@@ -117,14 +118,14 @@ class Clients {
     });
   }
 
-  /** Resolves when all messages have their places. */
+  /** Stops the producer. Resolves when it has reported the outcome of every message. */
   async stopProducer(): Promise<void> {
     await this.#producer.kill("SIGTERM");
   }
 
   /**
-   * Adds what was acknowledged without a place, where the topic has it. librdkafka takes a batch whose answer was an
-   * error for stored if a later one is: only then do its sequence numbers follow.
+   * Looks up the offsets of messages that were acknowledged without one. librdkafka treats a failed batch as stored if
+   * a later batch succeeds, because the later sequence numbers couldn't have been accepted otherwise.
    */
   placeAll(): void {
     for (const { partition, value } of this.#unplaced) {
@@ -141,7 +142,7 @@ class Clients {
   }
 }
 
-/** Reads all groups' positions again and again. What was committed once must not come again. */
+/** Polls the committed offsets of all groups, to check that committed messages are never redelivered. */
 async function followCommits(
   client: WalrusClient,
   clients: Clients,
@@ -160,7 +161,7 @@ async function followCommits(
   }
 }
 
-/** The node to kill: in turns the coordinator of all groups, and the leader of a partition. */
+/** Selects the node to kill: alternately the coordinator of all groups and the leader of a partition. */
 async function nextVictim(round: number, { clientPorts, nodes }: RunningCluster) {
   if (round % 2 === 0) {
     const kafka = await connectKafka(clientPorts[0]!);
@@ -176,8 +177,8 @@ function* rounds(): Generator<number> {
   for (let round = 0;; round++) yield round;
 }
 
-/** Kills nodes and members until the time is over. In the end the groups have handled everything. */
-async function killInTurns(running: RunningCluster, clients: Clients): Promise<void> {
+/** Kills nodes and members until the deadline. Then waits until the groups have processed all messages. */
+async function killAlternately(running: RunningCluster, clients: Clients): Promise<void> {
   for (const round of withinTime(rounds(), { what: "kills", atLeast: 2, seconds: 60 })) {
     await clients.untilHandled(BETWEEN_KILLS, "with all nodes");
     const victim = await nextVictim(round, running);
@@ -193,19 +194,19 @@ async function killInTurns(running: RunningCluster, clients: Clients): Promise<v
 
 Deno.test({
   ...skippable(
-    "Groups of all kinds miss nothing while coordinators, leaders and members are killed",
+    "Groups of both protocols miss no message while coordinators, leaders and members are killed",
     await whyNoClient("python"),
   ),
   fn: async (t) => {
     await withCluster(ENVIRONMENT, async (running) => {
       const { addresses } = running.cluster;
-      const client = await WalrusClient.connect(addresses, PATIENT);
+      const client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
       await client.register(TOPIC, { partitions: PARTITIONS });
       const clients = new Clients(addresses);
       const ending = new AbortController();
       const following = followCommits(client, clients, ending.signal);
       try {
-        await killInTurns(running, clients);
+        await killAlternately(running, clients);
         await clients.stop("SIGTERM");
         for await (const { offset, partition, value } of client.tail(TOPIC, { follow: false })) {
           clients.read.set(`${partition}/${offset}`, new TextDecoder().decode(value!));
@@ -220,7 +221,7 @@ Deno.test({
       const { acknowledged, errors, read, work } = clients;
       for (const group of GROUPS) {
         const { count, failures, repeated } = work[group];
-        await t.step(`${group}: ${count} messages, ${repeated} of them again`, () => {
+        await t.step(`${group}: ${count} messages, ${repeated} redelivered`, () => {
           assert.deepEqual(failures, []);
           assert.equal(count, acknowledged.size);
         });

@@ -8,7 +8,7 @@ const whyNot = (await findTools(new Set(["load"]))).missing.get("load") ?? null;
 
 Deno.test({
   ...skippable(
-    "The benchmark `compare` measures two versions in turns, and leaves no data",
+    "The `compare` benchmark alternates between two versions, and leaves no data behind",
     whyNot,
   ),
   fn: () =>
@@ -35,9 +35,9 @@ Deno.test({
         "--warm-up",
         "0",
       ]);
-      match(text, /^\| load +\| batches\/s +(\| [\d.,]+ \(.*\) +){2}\| ≥ 5,000: (reached|MISSED)/m);
-      match(text, /^\| partitions +\| many ÷ other's one .* ≥ 0.5: (reached|MISSED)/m);
-      match(text, /^Noise: stolen by the host, %: [\d.]+ /m);
+      match(text, /^\| load +\| batches\/s +(\| [\d.,]+ \(.*\) +){2}\| ≥ 5,000: (met|MISSED)/m);
+      match(text, /^\| partitions +\| many ÷ other's one .* ≥ 0.5: (met|MISSED)/m);
+      match(text, /^Noise: CPU steal, %: [\d.]+ /m);
       deepEqual([...Deno.readDirSync(dir)], []);
     }),
 });

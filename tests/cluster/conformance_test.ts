@@ -1,14 +1,14 @@
 /**
- * Compares the trace events of real processes (`WALRUS_TRACE`), which are killed under load, with the specification.
+ * Kills real processes under load, and validates their trace events (`WALRUS_TRACE`) against the specification.
  */
 
 import assert from "node:assert/strict";
 import type { TraceEvent } from "../../server/replication/segment/mod.ts";
 import { mergeTraces, parseTrace } from "../conformance/replication/merge.ts";
 import {
-  askOnce,
   History,
   killAll,
+  requestOnce,
   type RunningCluster,
   startWriters,
   untilAcknowledged,
@@ -19,21 +19,21 @@ import { fetchValues } from "./batches.ts";
 const TOPIC = "alpha";
 const ACKNOWLEDGED_MIN = 300;
 const TAKES = 40;
-/** How many entries are fetched from each node. */
+/** Number of messages to fetch from each node. */
 const FETCHED = 10;
-/** How much of a report is shown. Its beginning names the refused event. */
+/** Number of characters to print from a report. The report starts with the rejected event. */
 const REPORT_CHARACTERS = 6000;
 
-/** Consumes some entries, through all running nodes. */
+/** Consumes some messages through each running node. */
 async function takeSome(running: RunningCluster): Promise<void> {
   for (let i = 0; i < TAKES; i++) {
-    await askOnce(running.clientPorts[i % running.clientPorts.length]!, `GET ${TOPIC}`).catch(
+    await requestOnce(running.clientPorts[i % running.clientPorts.length]!, `GET ${TOPIC}`).catch(
       () => {},
     );
   }
 }
 
-/** Fetches the newest entries from every running node. */
+/** Fetches the newest messages from each running node. */
 async function fetchNewest(running: RunningCluster): Promise<void> {
   for (const port of running.clientPorts) {
     try {
@@ -43,7 +43,7 @@ async function fetchNewest(running: RunningCluster): Promise<void> {
         await fetchValues(port, TOPIC, { offset, query: "maxBytes=500" });
       }
     } catch {
-      // The node doesn't run, or knows no leader.
+      // The node is down, or has no leader.
     }
   }
 }
@@ -61,7 +61,7 @@ Deno.test("The specification allows every step of three processes that are kille
     await withCluster(environment, async (running) => {
       const history = new History();
       const shape = { history, topic: TOPIC, depth: 4, valueBytes: 100 };
-      assert.equal(await askOnce(running.clientPorts[0]!, `REGISTER ${TOPIC}`), "OK");
+      assert.equal(await requestOnce(running.clientPorts[0]!, `REGISTER ${TOPIC}`), "OK");
       for (const [round, node] of running.nodes.entries()) {
         const writers = await startWriters(running.clientPorts, { ...shape, name: `r${round}` });
         await untilAcknowledged(history, ACKNOWLEDGED_MIN);
@@ -102,17 +102,17 @@ Deno.test("The specification allows every step of three processes that are kille
     }
     const readers = order.flatMap((event) => event.kind === "read" ? [event.node] : []);
     assert.equal(new Set(readers).size, traces.length, "every node was read");
-    assertRefusedWithout(traces, "fence");
-    assertRefusedWithout(traces, "refreshLease");
-    assertRefusedWithout(traces, "replicaAppend");
-    assertRefusedWithout(traces, "takeCount");
+    assertRejectedWithout(traces, "fence");
+    assertRejectedWithout(traces, "refreshLease");
+    assertRejectedWithout(traces, "replicaAppend");
+    assertRejectedWithout(traces, "takeCount");
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
 });
 
-/** Proves that the check can fail: without the events of one kind, the same traces must be refused. */
-function assertRefusedWithout(traces: readonly TraceEvent[][], kind: TraceEvent["kind"]): void {
+/** Proves that the check can fail: the same traces must be rejected if the events of one kind are removed. */
+function assertRejectedWithout(traces: readonly TraceEvent[][], kind: TraceEvent["kind"]): void {
   const maimed = traces.map((trace) => trace.filter((event) => event.kind !== kind));
   assert.notEqual(
     mergeTraces(maimed).problem,

@@ -14,8 +14,7 @@ import {
   type StoreImage,
 } from "../../storage/layout/mod.ts";
 import {
-  askOnce,
-  assertAllThere,
+  assertNothingLost,
   drainTopic,
   exitCodeOf,
   joinCluster,
@@ -23,6 +22,7 @@ import {
   RawClient,
   registerTopics,
   removeNode,
+  requestOnce,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
@@ -34,13 +34,13 @@ import {
 const ACKNOWLEDGED = 300;
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300", WALRUS_MONITOR_CHECK_MS: "500" };
 
-/** Flips a bit in every copy of the texts in the node's data files. Returns how many there were. */
+/** Flips a bit in every occurrence of the strings in the node's data files. Returns the number of occurrences. */
 async function flipBits(dataDir: string, texts: readonly string[]): Promise<number> {
   let flipped = 0;
   for await (const { name, isFile } of Deno.readDir(dataDir)) {
     if (!isFile) continue;
     const bytes = await Deno.readFile(`${dataDir}/${name}`);
-    // One character per byte, so that the indexes are the same.
+    // Latin-1 has one character per byte, so string indexes equal byte offsets.
     const content = new TextDecoder("latin1").decode(bytes);
     const file = await Deno.open(`${dataDir}/${name}`, { read: true, write: true });
     for (const text of texts) {
@@ -55,8 +55,8 @@ async function flipBits(dataDir: string, texts: readonly string[]): Promise<numb
   return flipped;
 }
 
-/** The text of an entry in each of the first segments of `bits`. A segment ends with a whole batch, so their lengths vary. */
-async function entriesInSegments(port: number, segments: number): Promise<string[]> {
+/** Returns one value from each of the first segments of `bits`. Segments end on batch boundaries, so sizes vary. */
+async function valuesInSegments(port: number, segments: number): Promise<string[]> {
   const counts = Object.values((await stateOf(port, "bits")).sealed_segments);
   assert.ok(counts.length >= segments - 1, `sealed segments have ${counts} entries`);
   return Array.from({ length: segments }, (_, index) => {
@@ -75,7 +75,7 @@ async function verify(node: LocalNode): Promise<{ code: number; bad: { log: stri
   return { code, bad: JSON.parse(text).bad };
 }
 
-Deno.test("With flipped bits on one node's disk, all nodes return correct entries, and the replicas are repaired", async () => {
+Deno.test("With bit flips on one node's disk, all nodes return correct messages, and the replicas are repaired", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const third = running.nodes[2]!;
     const ports = running.clientPorts;
@@ -85,7 +85,7 @@ Deno.test("With flipped bits on one node's disk, all nodes return correct entrie
     for (const value of values) await client.send(`PUT bits ${value}`);
     for (let i = 0; i < values.length; i++) assert.equal(await client.receive(), "OK");
     client.close();
-    const entries = await entriesInSegments(ports[0]!, 3);
+    const entries = await valuesInSegments(ports[0]!, 3);
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
 
     const flipped = await flipBits(third.options.dataDir, entries);
@@ -96,7 +96,7 @@ Deno.test("With flipped bits on one node's disk, all nodes return correct entrie
     assert.equal(damaged.size, 3, [...damaged].join(", "));
 
     await running.restart();
-    // The leader reads for all nodes, from its own replicas first. So node 3 should lead.
+    // The leader serves reads for all nodes and prefers its local replicas, so node 3 should become the leader.
     const filler = await RawClient.connect(ports[0]!);
     await until("node 3 leads", async () => {
       for (let i = 0; i < 50; i++) {
@@ -107,10 +107,12 @@ Deno.test("With flipped bits on one node's disk, all nodes return correct entrie
       return (await stateOf(ports[0]!, "bits")).leader_node === 3;
     });
     filler.close();
-    assert.equal(await askOnce(ports[0]!, "GET bits"), `OK ${values[0]}`);
+    assert.equal(await requestOnce(ports[0]!, "GET bits"), `OK ${values[0]}`);
     assert.deepEqual(await drainTopic("bits", ports), values.slice(1));
     await until("the replicas are copied anew", () => {
-      const copied = running.logOf(3).filter((line) => line.includes("is copied anew"));
+      const copied = running.logOf(3).filter((line) =>
+        line.includes("replacing a corrupt replica")
+      );
       return copied.length >= damaged.size;
     });
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
@@ -118,7 +120,7 @@ Deno.test("With flipped bits on one node's disk, all nodes return correct entrie
   });
 });
 
-Deno.test("The scrub finds and repairs flipped bits in segments that no client reads", async () => {
+Deno.test("The scrub detects and repairs bit flips in segments that no client reads", async () => {
   const environment = { ...ENVIRONMENT, WALRUS_SCRUB_BYTES_PER_SECOND: "1000000000" };
   await withCluster(environment, async (running) => {
     const third = running.nodes[2]!;
@@ -129,7 +131,7 @@ Deno.test("The scrub finds and repairs flipped bits in segments that no client r
     for (let i = 0; i < count; i++) await client.send(`PUT bits entry-${i}-`.padEnd(300, "x"));
     for (let i = 0; i < count; i++) assert.equal(await client.receive(), "OK");
     client.close();
-    const entries = await entriesInSegments(port, 2);
+    const entries = await valuesInSegments(port, 2);
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
     const flipped = await flipBits(third.options.dataDir, entries);
     assert.ok(flipped >= 2, `${flipped} places`);
@@ -140,15 +142,17 @@ Deno.test("The scrub finds and repairs flipped bits in segments that no client r
       return await valueOf(third.options.clientPort, "walrus_scrub_corrupt_segments_total") === 2;
     });
     await until(
-      "the replicas are copied anew",
-      () => running.logOf(3).filter((line) => line.includes("is copied anew")).length === 2,
+      "the replicas are repaired",
+      () =>
+        running.logOf(3).filter((line) => line.includes("replacing a corrupt replica")).length ===
+          2,
     );
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
     assert.deepEqual(await verify(third), { code: 0, bad: [] });
   });
 });
 
-/** More frames after the corrupt one than a crash can leave unsynced. */
+/** Minimum number of frames after the corrupt one. It exceeds the number that a crash can leave unsynced. */
 const FRAMES_BEHIND_MIN = 3;
 
 async function newestCheckpoint(dataDir: string): Promise<StoreImage> {
@@ -161,7 +165,7 @@ async function newestCheckpoint(dataDir: string): Promise<StoreImage> {
   return images.sort((a, b) => b.sequence - a.sequence)[0]!;
 }
 
-/** Flips a bit of the first frame in the journal after the newest checkpoint. */
+/** Flips a bit in the first journal frame after the newest checkpoint. */
 async function corruptJournal(dataDir: string): Promise<void> {
   const image = await newestCheckpoint(dataDir);
   const { fileNumber, start, usedBytes, sizeBytes, journalEpoch, generation } = image.logs
@@ -185,7 +189,7 @@ async function corruptJournal(dataDir: string): Promise<void> {
   await Deno.writeFile(path, file);
 }
 
-Deno.test("A node with a corrupt journal refuses to start and says what to do, which restores everything", async () => {
+Deno.test("A node with a corrupt journal refuses to start, and the steps in its error message restore all data", async () => {
   await withCluster({}, async (running) => {
     const [port] = running.clientPorts as [number];
     const third = running.nodes[2]!;
@@ -210,6 +214,6 @@ Deno.test("A node with a corrupt journal refuses to start and says what to do, w
     await joinCluster(third, port);
     await untilAcknowledged(history, ACKNOWLEDGED);
     await load.stop();
-    await assertAllThere(running.clientPorts, history, ["journal"]);
+    await assertNothingLost(running.clientPorts, history, ["journal"]);
   });
 });

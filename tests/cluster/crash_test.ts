@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import {
-  askOnce,
-  assertAllThere,
+  assertNothingLost,
   drainTopic,
   History,
   killAll,
   registerTopics,
+  requestOnce,
   type RunningCluster,
   startWriter,
   testOnBackends,
@@ -20,10 +20,10 @@ const environmentOf = (backend: Record<string, string>) => ({
   ...backend,
   WALRUS_MAX_SEGMENT_ENTRIES: "300",
 });
-/** How many entries must be acknowledged in each round. */
+/** Minimum number of acknowledged messages in each round. */
 const ACKNOWLEDGED_MIN = 500;
 
-/** Starts two writers for each topic, on different nodes. */
+/** Starts two producers for each topic, on different nodes. */
 function startWriters(running: RunningCluster, history: History, round: number): Promise<Writer[]> {
   return Promise.all(
     TOPICS.flatMap((topic, t) =>
@@ -54,7 +54,7 @@ await testOnBackends(
         await Promise.all(writers.map((writer) => writer.stop()));
         await running.restart();
       }
-      await assertAllThere(running.clientPorts, history, TOPICS);
+      await assertNothingLost(running.clientPorts, history, TOPICS);
     });
   },
 );
@@ -72,7 +72,7 @@ await testOnBackends(
         await running.restart();
         await Promise.all(writers.map((writer) => writer.stop()));
       }
-      await assertAllThere(running.clientPorts, history, TOPICS);
+      await assertNothingLost(running.clientPorts, history, TOPICS);
     });
   },
 );
@@ -81,8 +81,8 @@ await testOnBackends("The shared cursor survives kill -9 of all three nodes", as
   await withCluster(environmentOf(backend), async (running) => {
     await registerTopics(running.clientPorts[0]!, TOPICS);
     const [port] = running.clientPorts as [number];
-    for (let i = 0; i < 40; i++) assert.equal(await askOnce(port, `PUT alpha ${i}`), "OK");
-    for (let i = 0; i < 15; i++) assert.equal(await askOnce(port, "GET alpha"), `OK ${i}`);
+    for (let i = 0; i < 40; i++) assert.equal(await requestOnce(port, `PUT alpha ${i}`), "OK");
+    for (let i = 0; i < 15; i++) assert.equal(await requestOnce(port, "GET alpha"), `OK ${i}`);
     await killAll(running.nodes);
     await running.restart();
     const rest = await drainTopic("alpha", running.clientPorts);

@@ -1,6 +1,6 @@
 /**
- * Many delayed messages, on real nodes. It prints the leader's memory, and how late jobs come. `WALRUS_TEST_EFFORT=50`
- * delays a million.
+ * Tests many delayed messages on real nodes. Prints the leader's memory usage and the delivery latency. With
+ * `WALRUS_TEST_EFFORT=50` it delays a million messages.
  *
  * @module
  */
@@ -8,14 +8,14 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { testEffort } from "../helpers/world/mod.ts";
 import { memoryMiB, pause, until, withCluster } from "./mod.ts";
 
 const PATH = "/v1/topics/mails/queues/senders";
 const BATCH = 100;
 const DAY_MS = 86_400_000;
-/** Jobs that are due while the test runs, and over how long, milliseconds. The leader is killed in the middle. */
+/** Number of jobs that become due during the test, and their time span in ms. The leader is killed halfway. */
 const SOON = 1000;
 const SOON_MS = 10_000;
 
@@ -27,10 +27,10 @@ function percentiles(lateMs: number[]): string {
   } ms`;
 }
 
-Deno.test("Delayed messages hold nobody up, are never early, and outlive the leader", async () => {
+Deno.test("Delayed messages don't block others, are never delivered early, and survive a leader failure", async () => {
   await withCluster({}, async ({ clientPorts, nodes }) => {
     const addresses = clientPorts.map((port) => `127.0.0.1:${port}`).join();
-    await using client = await WalrusClient.connect(addresses, PATIENT);
+    await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
     await client.register("mails");
     const put = (duesMs: number[]) =>
       client.produce(
@@ -62,7 +62,7 @@ Deno.test("Delayed messages hold nobody up, are never early, and outlive the lea
     assert.deepEqual(first.map(({ offset }) => offset), [later]);
     await accept(first);
 
-    // In one list with some for later, so that the next leader finds them there.
+    // Mix them with later jobs in one delay list, so that the new leader must load them from it.
     const fromMs = Date.now() + 2000, killMs = fromMs + SOON_MS / 2;
     const soon = () => fromMs + Math.floor(Math.random() * SOON_MS);
     await Promise.all(
@@ -72,7 +72,7 @@ Deno.test("Delayed messages hold nobody up, are never early, and outlive the lea
       ),
     );
     later += SOON;
-    // On a busy machine some jobs are due before they are written. The queue isn't to blame for that.
+    // On a busy host some jobs are due before they are written. That delay doesn't count against the queue.
     const writtenMs = Date.now();
     const got = new Map<number, { dueMs: number; lateMs: number }>();
     const work = async () => {
@@ -99,10 +99,10 @@ Deno.test("Delayed messages hold nobody up, are never early, and outlive the lea
     });
     // deno-lint-ignore no-console
     console.log([
-      `${later} are delayed. The job behind them came after ${passedMs} ms`,
+      `${later} jobs are delayed. The next undelayed job arrived after ${passedMs} ms`,
       `the leader's memory: ${beforeMiB.toFixed(0)} MiB before, ${afterMiB.toFixed(0)} MiB after`,
       `before the kill: ${percentiles(lateIn(0, killMs - 100))}`,
-      `after it: ${percentiles(lateIn(killMs - 100, Infinity))}`,
+      `after the kill: ${percentiles(lateIn(killMs - 100, Infinity))}`,
     ].join("\n"));
   });
 });

@@ -1,5 +1,5 @@
 /**
- * Loses all disks of a cluster of real processes, and runs the commands that bring it back.
+ * Destroys all disks of a real cluster, and runs the commands that restore it.
  *
  * @module
  */
@@ -8,18 +8,18 @@ import assert from "node:assert/strict";
 import { launchOptions } from "../../tools/local/mod.ts";
 import { killAll, type RunningCluster } from "./running_cluster.ts";
 
-/** How a command has ended. */
-export interface Ran {
+/** The result of a command. */
+export interface CommandResult {
   code: number;
   out: string;
   error: string;
 }
 
-/** Runs `walrus` in a process of its own. */
+/** Runs `walrus` in a child process. */
 export async function walrus(
   args: readonly string[],
   environment: Record<string, string> = {},
-): Promise<Ran> {
+): Promise<CommandResult> {
   const { args: first, env, program } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"));
   const options = { args: [...first, ...args], env: { ...env, ...environment } };
   const { code, stderr, stdout } = await new Deno.Command(program, options).output();
@@ -27,7 +27,7 @@ export async function walrus(
   return { code, out: decoder.decode(stdout), error: decoder.decode(stderr) };
 }
 
-/** Kills all nodes at once, and deletes their data. Returns when they were killed, milliseconds since 1970. */
+/** Kills all nodes simultaneously, and deletes their data. Returns the time of the kill, in epoch milliseconds. */
 export async function loseAllDisks({ nodes }: RunningCluster): Promise<number> {
   const lostMs = Date.now();
   await killAll(nodes);
@@ -35,7 +35,7 @@ export async function loseAllDisks({ nodes }: RunningCluster): Promise<number> {
   return lostMs;
 }
 
-/** Restores the first node with one command. Returns the time of the moment, milliseconds since 1970. */
+/** Restores the first node with one command. Returns the time of the restore point, in epoch milliseconds. */
 export async function restoreFirstNode({ nodes }: RunningCluster): Promise<number> {
   const { dataDir, environment = {} } = nodes[0]!.options;
   const from = environment["WALRUS_BUCKET"]!;

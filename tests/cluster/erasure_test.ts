@@ -1,6 +1,6 @@
 /**
- * Searches the real files of three nodes and of their bucket for deleted values. `tests/sim/erasure_test.ts` has more
- * situations.
+ * Searches the files of three real nodes and their bucket for deleted values. `tests/sim/erasure_test.ts` covers more
+ * scenarios.
  *
  * @module
  */
@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { fileURLToPath } from "node:url";
-import { askHttp, askOnce, killAll, pause, until, withCluster } from "./mod.ts";
+import { killAll, pause, requestHttp, requestOnce, until, withCluster } from "./mod.ts";
 
 const SCRIPT = fileURLToPath(new URL("quick_sweep_node.ts", import.meta.url));
 const QUICK = {
@@ -17,17 +17,17 @@ const QUICK = {
   WALRUS_MAX_SEGMENT_ENTRIES: "4",
   WALRUS_MONITOR_CHECK_MS: "300",
 };
-/** The values of these topics are deleted. Those of `kept` share files and objects with them. */
+/** The values of these topics are deleted. They share files and objects with the values of the topic `kept`. */
 const ERASED = ["deleted", "expired", "table"];
-/** A sealed segment, and part of the open one. The long value bypasses the journal. */
+/** Value sizes that fill one sealed segment and part of the open one. The large value bypasses the journal. */
 const LENGTHS = [100, 600_000, 100, 100, 100, 100];
-/** A search reads all files, and the nodes need the processors. */
+/** Interval between searches. A search reads all files, and competes with the nodes for CPU. */
 const SEARCH_PAUSE_MS = 500;
 
 const markOf = (topic: string) => `personal data in ${topic};`;
 const valueOf = (topic: string, length: number) => "".padEnd(length, markOf(topic));
 
-/** The topics whose values are in any file below a folder. */
+/** Returns the topics whose values occur in any file under a directory. */
 function topicsIn(folder: string, topics: readonly string[]): string[] {
   const found = new Set<string>();
   const search = (path: string) => {
@@ -58,13 +58,13 @@ function append(port: number, topic: string, message: { key: string; value: stri
   });
 }
 
-Deno.test("No real file has a value after a topic deletion, retention or a tombstone", async () => {
+Deno.test("No file contains a value that was removed by topic deletion, retention or a tombstone", async () => {
   const bucket = await Deno.makeTempDir({ prefix: "walrus-bucket-" });
   await withCluster({ ...QUICK, WALRUS_BUCKET: `file://${bucket}` }, async (running) => {
     const port = running.clientPorts[0]!, all = [...ERASED, "kept"];
     const folders = [...running.nodes.map(({ options }) => options.dataDir), bucket];
     const register = (line: string) =>
-      until(line, async () => await askOnce(port, `REGISTER ${line}`) === "OK");
+      until(line, async () => await requestOnce(port, `REGISTER ${line}`) === "OK");
     const untilOnly = (topics: readonly string[]) =>
       until(`each folder has only the values of ${topics}`, async () => {
         await pause(SEARCH_PAUSE_MS);
@@ -81,8 +81,8 @@ Deno.test("No real file has a value after a topic deletion, retention or a tombs
     await untilOnly(all);
 
     await until("the topic is deleted", async () => {
-      await askHttp(port, "DELETE /v1/topics/deleted").catch(() => {});
-      return (await askOnce(port, "STATE deleted")).startsWith("ERR unknown topic");
+      await requestHttp(port, "DELETE /v1/topics/deleted").catch(() => {});
+      return (await requestOnce(port, "STATE deleted")).startsWith("ERR unknown topic");
     });
     await register("expired retention_ms=1000");
     for (const at of LENGTHS.keys()) await append(port, "table", { key: `${at}`, value: null });
@@ -94,7 +94,7 @@ Deno.test("No real file has a value after a topic deletion, retention or a tombs
     for (const [offset, length] of LENGTHS.entries()) {
       await until(`message ${offset} of the other topic is whole`, async () => {
         const request = `GET /v1/topics/kept/messages?partition=0&offset=${offset}&count=1`;
-        const { messages } = await askHttp<{ messages: { value: string }[] }>(port, request);
+        const { messages } = await requestHttp<{ messages: { value: string }[] }>(port, request);
         return messages[0]?.value === valueOf("kept", length);
       });
     }

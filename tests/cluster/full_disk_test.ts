@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { LocalNode } from "../../tools/local/local_node.ts";
 import {
-  askHttp,
-  askOnce,
-  assertAllThere,
+  assertNothingLost,
   loadTopics,
   mustRun,
   READY_TIMEOUT_MS,
   registerTopics,
+  requestHttp,
+  requestOnce,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
@@ -90,7 +90,7 @@ Deno.test({
         });
         await untilAcknowledged(history, ACKNOWLEDGED);
         await load.stop();
-        await assertAllThere(ports, history, ["full"]);
+        await assertNothingLost(ports, history, ["full"]);
       } finally {
         await third.kill();
         await mustRun("umount", dataDir);
@@ -118,7 +118,7 @@ Deno.test({
     const fill = async () => {
       const value = "x".repeat(20_000);
       for (let i = 0; i < 10_000; i++) {
-        const answer = await askOnce(port, `PUT full ${i}-${value}`);
+        const answer = await requestOnce(port, `PUT full ${i}-${value}`);
         if (answer !== "OK") return answer;
       }
       return "OK";
@@ -130,7 +130,9 @@ Deno.test({
     try {
       await start();
       await registerTopics(port, ["full"]);
-      for (let i = 0; i < 300; i++) assert.equal(await askOnce(port, `PUT full ${i}-first`), "OK");
+      for (let i = 0; i < 300; i++) {
+        assert.equal(await requestOnce(port, `PUT full ${i}-first`), "OK");
+      }
       const ballast = await fillDisk(dataDir);
       assert.match(await fill(), /^ERR disk full: /);
       assert.equal(await valueOf(port, "walrus_disk_full"), 1);
@@ -138,7 +140,7 @@ Deno.test({
         if (end === "kill") await node.kill();
         else await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
         await start();
-        assert.match(await askOnce(port, "GET full"), /^OK [01]-first$/);
+        assert.match(await requestOnce(port, "GET full"), /^OK [01]-first$/);
         assert.match(await fill(), /^ERR disk full: /);
       }
       const { last_sealed_entry_offset: end, sealed_segments: before } = await stateOf(
@@ -146,11 +148,14 @@ Deno.test({
         "full",
       );
       assert.ok(Object.keys(before).length >= 5);
-      await askHttp(port, `DELETE /v1/topics/full/messages?before=${end}`);
-      await until("there is room", async () => await askOnce(port, "PUT full again") === "OK");
+      await requestHttp(port, `DELETE /v1/topics/full/messages?before=${end}`);
+      await until("there is room", async () => await requestOnce(port, "PUT full again") === "OK");
       assert.match(await fill(), /^ERR disk full: /);
       await Deno.remove(ballast);
-      await until("there is room", async () => await askOnce(port, "PUT full and again") === "OK");
+      await until(
+        "there is room",
+        async () => await requestOnce(port, "PUT full and again") === "OK",
+      );
     } finally {
       await node.kill();
       await mustRun("umount", dataDir);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { sleep } from "../../world/mod.ts";
@@ -9,7 +9,7 @@ import { connectKafka, registerTopics, until, withCluster } from "./mod.ts";
 const GROUP = "billing";
 const TOPIC = "logs";
 const KILLS = 3;
-/** Commits between two kills. */
+/** Number of commits between two kills. */
 const BETWEEN_KILLS = 50;
 const RETRY_MS = 20;
 const NONE = 0;
@@ -17,7 +17,7 @@ const MEMBER_ID_REQUIRED = 79;
 const NON_EMPTY_GROUP = 68;
 const GROUP_ID_NOT_FOUND = 69;
 
-/** A member of a group: it looks for the coordinator whenever it has lost it, as all clients do. */
+/** A group member. Like any Kafka client, it rediscovers the coordinator after losing it. */
 class Member {
   readonly #ports: readonly number[];
   readonly #clock = new RealClock();
@@ -29,7 +29,7 @@ class Member {
     this.#ports = ports;
   }
 
-  /** Asks the coordinator until it answers. */
+  /** Sends a request to the coordinator, and retries until it responds. */
   async #ask<T extends { errorCode: number }>(
     request: (coordinator: KafkaConnection) => Promise<T>,
   ): Promise<T> {
@@ -38,7 +38,7 @@ class Member {
         const response = await request(this.#coordinator ??= await this.#find());
         const { errorCode } = response;
         if (errorCode === NONE || errorCode === MEMBER_ID_REQUIRED) return response;
-        // 14 to 16: there is another coordinator, or none yet.
+        // Error codes 14 to 16: the coordinator is loading, is unavailable, or has moved.
         assert.ok(errorCode >= 14 && errorCode <= 16, `error ${errorCode}`);
       } catch (error) {
         if (error instanceof assert.AssertionError) throw error;
@@ -58,7 +58,7 @@ class Member {
     throw new Error("no node names a coordinator");
   }
 
-  /** The port of the coordinator. */
+  /** Returns the coordinator's port. */
   async coordinatorPort(): Promise<number> {
     const kafka = await connectKafka(this.#ports[0]!);
     const { port } = await kafka.ask("FindCoordinator", 2, { key: GROUP });
@@ -121,7 +121,7 @@ class Member {
   }
 }
 
-Deno.test("After kill -9 of coordinators, a group's member goes on with all that it committed", async (t) => {
+Deno.test("After kill -9 of coordinators, a group member resumes with all its committed offsets", async (t) => {
   const environment = { WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" };
   await withCluster(environment, async ({ clientPorts, nodes, restart }) => {
     await registerTopics(clientPorts[0]!, [TOPIC]);
@@ -152,11 +152,11 @@ Deno.test("After kill -9 of coordinators, a group's member goes on with all that
     }
     isStopping = true;
     await work;
-    await t.step(`The longest commit took ${Math.round(pauseMs)} ms`, () => {});
+    await t.step(`The slowest commit took ${Math.round(pauseMs)} ms`, () => {});
     assert.equal(member.generation, generation, "it never had to join again");
 
-    // Our client sees the same position, but only members move it while there are any.
-    const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, PATIENT);
+    // The TypeScript client reads the same offset, but only members may commit while the group is not empty.
+    const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, LONG_TIMEOUT);
     assert.equal((await client.offsets(TOPIC, { group: GROUP }))[0]!.committedOffset, committed);
     await assert.rejects(client.commit(TOPIC, 0, { group: GROUP }), /is not empty/);
     await member.leave();
@@ -167,7 +167,7 @@ Deno.test("After kill -9 of coordinators, a group's member goes on with all that
   });
 });
 
-Deno.test("Every node answers questions about groups, and does what no member asks for", async () => {
+Deno.test("Every node serves group queries and requests from non-members", async () => {
   await withCluster({ WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" }, async ({ clientPorts }) => {
     await registerTopics(clientPorts[0]!, [TOPIC]);
     const member = new Member(clientPorts);

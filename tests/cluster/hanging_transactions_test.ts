@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 import { connectKafka, openTransaction, stepsOf, until } from "./mod.ts";
 
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 
-Deno.test("An operator finds transactions that their coordinator has lost, and ends them", async (t) => {
+Deno.test("An operator can find and abort hanging transactions", async (t) => {
   const step = stepsOf(t);
   await using started = await startTestNode();
   const { address, node } = started;
   const { port } = node.clientAddress;
-  await using client = await WalrusClient.connect(address, PATIENT);
+  await using client = await WalrusClient.connect(address, LONG_TIMEOUT);
   const cli = async (...words: string[]) => {
     const args = ["run", "-q", "-A", MAIN, "cli", "--addr", address, "transactions", ...words];
     const { stderr, stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
@@ -31,11 +31,11 @@ Deno.test("An operator finds transactions that their coordinator has lost, and e
     return producerId;
   };
   await begin("known");
-  // As after a seal that has lost the coordinator's last entries: the partition has a number that it knows nothing of.
+  // Simulates a seal that lost the coordinator's last records: the partition has a transaction that it doesn't track.
   Object.assign(node.broker.transactionCalls, { join: () => Promise.resolve(1n) });
   const [first, second] = [await begin("first"), await begin("second")];
 
-  await step("The CLI tells them from one that is open", async () => {
+  await step("The CLI distinguishes them from an open transaction", async () => {
     const hangs = async () => {
       const { transactions } = await client.http<{ transactions: { state: string }[] }>(
         "GET /v1/transactions",
@@ -48,7 +48,7 @@ Deno.test("An operator finds transactions that their coordinator has lost, and e
     assert.match(table, new RegExp(`${second} .* hanging .* 2 +second`));
   });
 
-  await step("Kafka's calls find one, and abort it", async () => {
+  await step("Kafka's admin APIs find and abort one", async () => {
     const kafka = await connectKafka(port);
     const topics = [{ name: "first", partitionIndexes: [0] }];
     const described = await kafka.ask("DescribeProducers", 0, { topics });

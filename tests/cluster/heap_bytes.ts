@@ -1,5 +1,5 @@
 /**
- * Measures the heaps of running nodes without garbage.
+ * Measures the live heap size of running nodes.
  *
  * @module
  */
@@ -8,16 +8,16 @@ import { fileURLToPath } from "node:url";
 import { until } from "./load.ts";
 import type { RunningCluster } from "./running_cluster.ts";
 
-/** The beginning of the line that a measured node writes. */
+/** Prefix of the line in which a node reports its heap size. */
 export const HEAP_LINE = "heap bytes: ";
 
-/** The options for a cluster whose heaps are measured. */
+/** Cluster options that enable heap measurement. */
 export const HEAP_MEASURED = {
   script: fileURLToPath(new URL("heap_measured_node.ts", import.meta.url)),
   environment: { DENO_V8_FLAGS: "--expose-gc" },
 };
 
-/** The heap of each node, in bytes. */
+/** Returns the heap size of each node, in bytes. */
 export async function heapBytesOf({ nodes, logOf }: RunningCluster): Promise<number[]> {
   const found: number[] = [];
   for (const node of nodes) {

@@ -1,6 +1,6 @@
 /**
- * `walrus serve` with an addition: on SIGUSR2 it collects all garbage, and writes the size of its heap to stderr, without
- * compiled code: which functions are compiled is chance. Needs `--expose-gc` in `DENO_V8_FLAGS`.
+ * `walrus serve` with heap measurement. On SIGUSR2 it collects garbage and writes its heap size to stderr. The size
+ * excludes compiled code, because JIT compilation is nondeterministic. Requires `--expose-gc` in `DENO_V8_FLAGS`.
  *
  * @module
  */
@@ -9,9 +9,9 @@ import { getHeapSpaceStatistics } from "node:v8";
 import { start } from "../../cli/mod.ts";
 import { HEAP_LINE } from "./heap_bytes.ts";
 
-/** One collection can make more garbage collectable. After so many, none is left. */
+/** Number of collections needed to free all garbage. One collection can make more objects unreachable. */
 const COLLECTIONS = 3;
-/** Memory that has compiled code, by its name. */
+/** Matches the names of the heap spaces that contain compiled code. */
 const CODE_SPACE = /code|trusted/;
 
 Deno.addSignalListener("SIGUSR2", () => {

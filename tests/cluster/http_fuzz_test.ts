@@ -1,6 +1,6 @@
 /**
- * Lets schemathesis compare the HTTP API with its OpenAPI document: it makes requests that fit the document, and others that
- * don't, and looks whether the responses are as the document says.
+ * Fuzzes the HTTP API with schemathesis. It generates valid and invalid requests from the OpenAPI document, and checks
+ * that the responses conform to the document.
  *
  * @module
  */
@@ -12,14 +12,14 @@ import { withCluster } from "./mod.ts";
 const VERSION = "4.32.5";
 const CACHE = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
 const FOLDER = `${CACHE}/schemathesis-${VERSION}`;
-/** Requests for each operation, in each of its phases. */
+/** Number of requests per operation and phase. */
 const EXAMPLES = 15;
-/** It begins nothing new after this time. A slow machine gets through less. */
+/** The fuzzer starts no new test after this time. A slow host covers fewer cases. */
 const SECONDS_MAX = 60;
 /**
- * Every run makes the same requests in the same order, and none fails because the machine is slow: a busy cluster may answer
- * 503 and 504. What the document can't express is refused with 400, for example offsets of other partitions, and days that
- * don't exist. So the checker may not expect that all requests succeed which fit the document.
+ * Every run sends the same requests in the same order. Statuses 503 and 504 are allowed, so that a slow host doesn't
+ * fail the test. Constraints that the schema can't express result in 400, such as offsets of other partitions or
+ * invalid dates. The fuzzer therefore must not expect every schema-valid request to succeed.
  */
 const CONFIG = `
 request-timeout = 300
@@ -43,12 +43,12 @@ async function run(
   return { isDone: success, text };
 }
 
-/** Installs it if necessary. Returns why that is impossible, or `null`. */
+/** Installs schemathesis if necessary. Returns the reason if that fails, otherwise `null`. */
 async function whyNoFuzzer(): Promise<string | null> {
   try {
     if ((await run(`${FOLDER}/bin/schemathesis`, ["--version"])).isDone) return null;
   } catch {
-    // It isn't installed yet.
+    // Not installed yet.
   }
   try {
     const made = await run("python3", ["-m", "venv", FOLDER]);
@@ -63,7 +63,9 @@ async function whyNoFuzzer(): Promise<string | null> {
 const missing = await whyNoFuzzer();
 
 Deno.test({
-  name: `HTTP does what its document says${missing === null ? "" : ` (skipped: ${missing})`}`,
+  name: `The HTTP API conforms to its OpenAPI document${
+    missing === null ? "" : ` (skipped: ${missing})`
+  }`,
   ignore: missing !== null,
   fn: () =>
     inFolder(async (folder) => {
@@ -82,11 +84,11 @@ Deno.test({
           `${EXAMPLES}`,
           "--header",
           `Authorization: Basic ${btoa(":secret")}`,
-          // Live messages never end, a take waits for long, and a removed node could not be tested.
+          // Excluded: live streams never end, take requests block, and removing the node would end the test.
           "--exclude-path-regex",
           "/live$|/nodes/",
           `http://127.0.0.1:${port}/openapi.json`,
-        ], folder); // where it keeps what it has found
+        ], folder); // it stores its findings in the working directory
         assert.ok(isDone, text.slice(-20_000));
       }, { access: { password: "secret" } });
     }),

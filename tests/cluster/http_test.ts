@@ -12,14 +12,14 @@ import type {
 import { inFolder } from "../helpers/world/mod.ts";
 import { stepsOf, until, withCluster } from "./mod.ts";
 
-/** A response. Most tests look only at the JSON. */
+/** A response. Most tests check only its JSON body. */
 interface Answer<T> {
   status: number;
   json: T;
   headers: Headers;
 }
 
-/** Sends a request to a node. A body that is no text is sent as JSON. */
+/** Sends a request to a node. A body that is not a string is sent as JSON. */
 async function ask<T>(
   port: number,
   path: string,
@@ -40,7 +40,7 @@ async function ask<T>(
   };
 }
 
-/** Follows server-sent events until `count` of them have data. Returns these, and the last id. */
+/** Reads server-sent events until `count` of them have data. Returns those events and the last event id. */
 async function follow(
   port: number,
   path: string,
@@ -66,13 +66,13 @@ async function follow(
   throw new Error(`the events ended after ${messages.length} messages`);
 }
 
-Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
+Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
   const step = stepsOf(t);
   await withCluster({}, async ({ clientPorts, nodes }) => {
     const [one, two, three] = clientPorts as [number, number, number];
     const messages = "/v1/topics/orders/messages";
 
-    await step("A topic that one node creates is there on all", async () => {
+    await step("A topic that is created on one node is visible on all nodes", async () => {
       const body = { name: "orders", partitions: 3, settings: { "retention.ms": 86_400_000 } };
       const { json, status } = await ask<TopicDetails>(one, "/v1/topics", { body });
       assert.equal(status, 201);
@@ -87,14 +87,14 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
       assert.equal((await ask(two, "/v1/topics", { body })).status, 409);
     });
 
-    await step("A group can be moved before there is any group", async () => {
+    await step("Offsets can be reset before any group exists", async () => {
       const body = { topic: "orders", to: "end", partition: 0 };
       const { json, status } = await ask<GroupChanges>(two, "/v1/groups/first/reset", { body });
       assert.equal(status, 200, JSON.stringify(json));
       assert.equal((await ask(two, "/v1/groups/first", { method: "DELETE" })).status, 204);
     });
 
-    await step("A repeated append with the same key is stored once", async () => {
+    await step("A retried append with the same idempotency key is stored once", async () => {
       const body = [{ key: "a", value: "1" }, { key: "b", value: "2" }, { key: "a", value: "3" }];
       const headers = { "idempotency-key": "first order" };
       const first = await ask(one, messages, { body, headers });
@@ -105,7 +105,7 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
       assert.equal(other.status, 409);
     });
 
-    await step("Messages of all partitions are read together, forwards and backwards", async () => {
+    await step("Messages of all partitions are merged, forwards and backwards", async () => {
       const all = await ask<MessagePage>(three, `${messages}?offset=0`);
       assert.deepEqual(all.json.messages.map(({ value }) => value).toSorted(), ["1", "2", "3"]);
       assert.equal(all.json.isEnd, true);
@@ -116,7 +116,7 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
       assert.deepEqual(values.toSorted(), ["1", "2", "3"]);
     });
 
-    await step("Live messages go on where they were, at another node too", async () => {
+    await step("A live stream resumes from its last event, even on another node", async () => {
       const live = `${messages}/live`;
       const first = await follow(one, `${live}?offset=0`, { count: 3 });
       await ask(two, messages, { body: "4" });
@@ -125,7 +125,7 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
       assert.deepEqual(next.messages.map(({ value }) => value), ["4"]);
     });
 
-    await step("A group is moved after a look at what would change", async () => {
+    await step("A group's offsets are reset after a dry run", async () => {
       const body = { topic: "orders", offsets: [{ partition: 0, offset: 0 }] };
       assert.equal((await ask(one, "/v1/groups/billing/offsets", { body })).status, 204);
       const path = "/v1/groups/billing";
@@ -141,7 +141,7 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
       assert.equal(await lag(), 0);
     });
 
-    await step("The overview says which node is down, and what to do", async () => {
+    await step("The overview reports which node is down, with advice", async () => {
       const healthy = await ask<Cluster>(one, "/v1/cluster");
       assert.equal(healthy.json.nodes.filter(({ version }) => version !== null).length, 3);
       await nodes[2]!.kill();
@@ -154,7 +154,7 @@ Deno.test("HTTP serves a cluster, whichever node is asked", async (t) => {
   });
 });
 
-Deno.test("HTTP clients log in by Basic, or once for a cookie", async () => {
+Deno.test("HTTP clients authenticate with Basic credentials or a session cookie", async () => {
   await inFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/password`, "secret\n");
     const environment = { WALRUS_PASSWORD_FILE: `${folder}/password` };
@@ -171,12 +171,12 @@ Deno.test("HTTP clients log in by Basic, or once for a cookie", async () => {
       const wrong = await ask(port, session, { body: { name: "", password: "wrong" } });
       assert.equal(wrong.status, 401);
       const login = await ask<Session>(port, session, { body: { name: "", password: "secret" } });
-      assert.deepEqual(login.json.rights, [{ operation: "alter", resource: "cluster", name: "" }]);
+      assert.deepEqual(login.json.acls, [{ operation: "alter", resource: "cluster", name: "" }]);
       const set = login.headers.get("set-cookie")!;
       assert.match(set, /; HttpOnly; SameSite=Strict$/);
       const headers = { cookie: set.replace(/;.*/, "") };
       assert.equal((await ask(port, topics, { headers })).status, 200);
-      // Behind a load balancer, the next request may go to another node, and the browser sees one address.
+      // Behind a load balancer, the browser uses one address, but the next request may reach another node.
       for (const other of others) {
         const same = { cookie: headers.cookie.replace(`-${port}=`, `-${other}=`) };
         assert.equal((await ask(other, topics, { headers: same })).status, 200);

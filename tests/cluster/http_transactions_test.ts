@@ -7,7 +7,7 @@ import type {
   Problem,
   TransactionList,
 } from "../../server/protocols/http/api.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { openTransaction, stepsOf, until, withCluster } from "./mod.ts";
 
 interface Answer {
@@ -15,7 +15,7 @@ interface Answer {
   json: CommittedTransaction & Problem;
 }
 
-/** Sends a transaction, again while a node says that it can't now. */
+/** Sends a one-shot transaction, and retries while the node is unavailable. */
 async function post(
   port: number,
   body: NewTransaction,
@@ -34,7 +34,7 @@ async function post(
   return answer;
 }
 
-/** The committed values of a partition. */
+/** Returns the committed values of a partition. */
 async function valuesOf(client: WalrusClient, partition: string): Promise<string[]> {
   const values: string[] = [];
   for (let offset = 0;;) {
@@ -45,7 +45,7 @@ async function valuesOf(client: WalrusClient, partition: string): Promise<string
   }
 }
 
-/** Waits until a partition has exactly these committed values. An answer waits only a moment for the markers. */
+/** Waits until a partition has exactly these committed values. The response may precede the transaction markers. */
 function untilValues(client: WalrusClient, partition: string, values: string[]): Promise<void> {
   return until(`${partition} has ${values}`, async () => {
     assert.deepEqual(await valuesOf(client, partition), values);
@@ -54,14 +54,14 @@ function untilValues(client: WalrusClient, partition: string, values: string[]):
 }
 
 function moving(name: string, from: number | null, to: number): NewTransaction["group"] {
-  return { name, positions: [{ topic: "orders", from, to }] };
+  return { name, offsets: [{ topic: "orders", from, to }] };
 }
 
-Deno.test("HTTP and the TypeScript client write and move all or nothing", async (t) => {
+Deno.test("HTTP and the TypeScript client write messages and commit offsets atomically", async (t) => {
   const step = stepsOf(t);
   await withCluster({}, async ({ clientPorts, cluster, nodes, restart }) => {
     const [one, two, three] = clientPorts as [number, number, number];
-    await using client = await WalrusClient.connect(cluster.addresses, PATIENT);
+    await using client = await WalrusClient.connect(cluster.addresses, LONG_TIMEOUT);
     for (const topic of ["orders", "stock", "mail", "copies"]) await client.register(topic);
     await client.register("invoices", { partitions: 2 });
     await client.register("tiny", { settings: { "max.message.bytes": 200 } });
@@ -80,14 +80,14 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       { topic: "stock", partition: 0, firstOffset: 0, count: 1 },
     ];
 
-    await step("One request writes to two topics, and moves a group", async () => {
+    await step("One request writes to two topics, and commits a group's offset", async () => {
       assert.deepEqual(await post(one, first, key), { status: 200, json: { appended } });
       await untilValues(client, "invoices/1", ["a1", "a3"]);
       await untilValues(client, "stock", ["a2"]);
       assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 1);
     });
 
-    await step("From an old position nothing is written, not even as aborted", async () => {
+    await step("A request with a stale offset writes nothing, not even aborted data", async () => {
       const before = await client.offsets("stock");
       const { json, status } = await post(two, first);
       assert.deepEqual([status, json.code], [409, "positionMoved"]);
@@ -95,25 +95,34 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       assert.deepEqual(await client.offsets("stock"), before);
     });
 
-    await step("The same key gets the first answer, also after all nodes were killed", async () => {
-      await Promise.all(nodes.map((node) => node.kill()));
-      await restart();
-      assert.deepEqual(await post(three, first, key), { status: 200, json: { appended } });
-      const { json, status } = await post(two, { messages: first.messages }, key);
-      assert.deepEqual([status, json.code], [409, "idempotencyKeyReused"]);
-      await untilValues(client, "stock", ["a2"]);
-    });
+    await step(
+      "A retry returns the original response, even after all nodes were killed",
+      async () => {
+        await Promise.all(nodes.map((node) => node.kill()));
+        await restart();
+        assert.deepEqual(await post(three, first, key), { status: 200, json: { appended } });
+        const { json, status } = await post(two, { messages: first.messages }, key);
+        assert.deepEqual([status, json.code], [409, "idempotencyKeyReused"]);
+        await untilValues(client, "stock", ["a2"]);
+      },
+    );
 
-    await step("If one partition refuses, no message is read, and the group stays", async () => {
-      const messages = [{ topic: "stock", value: "x" }, { topic: "tiny", value: "x".repeat(500) }];
-      const { json, status } = await post(one, { messages, group: moving("billing", 1, 2) });
-      assert.deepEqual([status, json.code], [413, "tooLarge"]);
-      await client.put("stock", "behind");
-      await untilValues(client, "stock", ["a2", "behind"]);
-      assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 1);
-    });
+    await step(
+      "If one partition rejects the write, no message or offset is committed",
+      async () => {
+        const messages = [{ topic: "stock", value: "x" }, {
+          topic: "tiny",
+          value: "x".repeat(500),
+        }];
+        const { json, status } = await post(one, { messages, group: moving("billing", 1, 2) });
+        assert.deepEqual([status, json.code], [413, "tooLarge"]);
+        await client.put("stock", "behind");
+        await untilValues(client, "stock", ["a2", "behind"]);
+        assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 1);
+      },
+    );
 
-    await step("Of requests that race from one position, one is committed", async () => {
+    await step("Only one of several concurrent requests from the same offset commits", async () => {
       const answers = await Promise.all(
         [...clientPorts, ...clientPorts].map((port, i) =>
           post(port, {
@@ -127,7 +136,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       await untilValues(client, "mail", [`${statuses.indexOf(200)}`]);
     });
 
-    await step("Requests with one key at the same time are stored once", async () => {
+    await step("Concurrent requests with the same idempotency key are stored once", async () => {
       const before = await valuesOf(client, "mail");
       const body = { messages: [{ topic: "mail", value: "once" }] };
       const send = async (port: number): Promise<Answer> => {
@@ -140,13 +149,13 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       await untilValues(client, "mail", [...before, "once"]);
     });
 
-    await step("Bad requests say what is wrong", async () => {
+    await step("Invalid requests get descriptive errors", async () => {
       const twice = { topic: "orders", from: 2, to: 3 };
       const bad: [NewTransaction, number, RegExp][] = [
-        [{}, 400, /has messages, or a group/],
+        [{}, 400, /requires messages, a group, or both/],
         [{ messages: [{ topic: "nowhere", value: "x" }] }, 404, /unknown topic nowhere/],
         [{ group: moving("billing", 2, 4) }, 410, /4 is beyond the high watermark 3/],
-        [{ group: { name: "billing", positions: [twice, twice] } }, 400, /twice/],
+        [{ group: { name: "billing", offsets: [twice, twice] } }, 400, /twice/],
       ];
       for (const [body, status, detail] of bad) {
         const answer = await post(one, body);
@@ -155,7 +164,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       }
     });
 
-    await step("transaction() runs again if another program came first", async () => {
+    await step("transaction() retries after a conflict with another client", async () => {
       const copy = async (transaction: Transaction) => {
         const [message] = await transaction.read("orders", { maxMessages: 1 });
         transaction.put("copies", { ...message!, timestampMs: 1234 });
@@ -172,7 +181,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       assert.equal((await client.fetch("copies", 0)).messages[0]!.timestampMs, 1234);
     });
 
-    await step("transaction() reads across the ends of transactions, and waits", async () => {
+    await step("transaction() skips transaction markers, and waits for messages", async () => {
       const read = () =>
         client.transaction(async (transaction) => {
           const messages = await transaction.read("copies", { waitMs: 30_000 });
@@ -188,12 +197,12 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
         (kept = transaction).put("copies", "never");
         return transaction.read("orders");
       });
-      await assert.rejects(failing, /name a group/);
+      await assert.rejects(failing, /requires a group/);
       assert.throws(() => kept.put("copies", "late"), InvalidRequestError);
       await untilValues(client, "copies", ["a", "b", "c"]);
     });
 
-    await step("An open transaction is shown with who waits for it, and aborted", async () => {
+    await step("An open transaction is listed with the groups it blocks, and aborted", async () => {
       const producerId = await openTransaction(one, { id: "slow", topic: "orders" });
       await client.put("orders", "d");
       const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
@@ -206,7 +215,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       );
       await until("check names it", async () => {
         const { problems } = await client.http<Cluster>("GET /v1/cluster");
-        return problems.some(({ text }) => /slow .* readers of orders .*billing/.test(text));
+        return problems.some(({ text }) => /slow .* consumers of orders .*billing/.test(text));
       });
       await client.http(`DELETE /v1/transactions/${producerId}`);
       await untilValues(client, "orders", ["a", "b", "c", "d"]);

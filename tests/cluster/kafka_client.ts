@@ -1,5 +1,5 @@
 /**
- * Kafka clients of nodes on this machine.
+ * Kafka clients for local test nodes.
  *
  * @module
  */
@@ -23,7 +23,7 @@ export async function connectKafka(
   return new KafkaConnection(await new RealNetwork(tls).connect(address, options));
 }
 
-/** Writes one message in a transaction that stays open for ten minutes. Returns the id of its producer. */
+/** Writes one message in a transaction that stays open for ten minutes. Returns the producer id. */
 export async function openTransaction(
   port: number,
   { id: transactionalId, topic }: { id: string; topic: string },

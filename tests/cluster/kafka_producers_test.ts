@@ -6,15 +6,15 @@ import { SeededRandom } from "../sim/world/mod.ts";
 import { KafkaProducers, PRODUCED_TOPIC, type StoredBatches } from "../checkers/kafka_producers.ts";
 import { connectKafka, registerTopics, stateOf, until, withCluster } from "./mod.ts";
 
-/** Asks for a partition's end instead of an offset by time. */
+/** The ListOffsets timestamp that selects the latest offset. */
 const LATEST = -1;
 const KILLS = 3;
-/** How many batches must be acknowledged between two kills. */
+/** Minimum number of acknowledged batches between two kills. */
 const BETWEEN_KILLS = 200;
-/** Small segments, so that rollovers happen all the time. */
+/** Small segments, which cause constant rollovers. */
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "400" };
 
-/** Reads all batches of the topic, as they are stored. */
+/** Fetches all batches of the topic in their stored format. */
 async function fetchAll(kafka: KafkaConnection): Promise<StoredBatches[]> {
   const { topics: [ends] } = await kafka.ask("ListOffsets", 1, {
     topics: [{ name: PRODUCED_TOPIC, partitions: [{ partitionIndex: 0, timestamp: LATEST }] }],
@@ -32,14 +32,14 @@ async function fetchAll(kafka: KafkaConnection): Promise<StoredBatches[]> {
   return log;
 }
 
-Deno.test("After kill -9 of leaders, idempotent producers lose nothing and repeat nothing", async (t) => {
+Deno.test("After kill -9 of leaders, idempotent producers have no lost or duplicate messages", async (t) => {
   await withCluster(ENVIRONMENT, async ({ clientPorts, nodes, restart }) => {
     await registerTopics(clientPorts[0]!, [PRODUCED_TOPIC]);
     const clock = new RealClock();
     const failures: string[] = [];
     let answers = 0;
     let lastMs = clock.nowMs();
-    /** When a pause between two answers ended, and how long it was. */
+    /** End time and duration of each gap between two responses. */
     const pausesMs: [endMs: number, ms: number][] = [];
     const producers = new KafkaProducers({
       producers: 3,
@@ -68,7 +68,7 @@ Deno.test("After kill -9 of leaders, idempotent producers lose nothing and repea
       const pauseMs = Math.round(
         Math.max(...pausesMs.filter(([endMs]) => endMs > killedMs).map(([, ms]) => ms)),
       );
-      await t.step(`The longest pause between two answers was ${pauseMs} ms`, () => {});
+      await t.step(`The longest gap between two responses was ${pauseMs} ms`, () => {});
       await restart();
     }
     producers.stop();

@@ -1,12 +1,12 @@
 /**
- * kcat, which is librdkafka, as a client of nodes on this machine.
+ * Runs kcat, a librdkafka client, against local test nodes.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
 
-/** Runs it with these lines as its input. Returns the lines that it has printed. */
+/** Runs kcat with the given input lines, and returns its output lines. */
 export async function kcat(
   port: number,
   args: readonly string[],

@@ -6,7 +6,7 @@ import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { connectKafka, nodesOf, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";
 
-/** The addresses of all nodes that a Kafka client is told, and their zones. */
+/** Returns the advertised address and zone of each node, as a Kafka client on `port` receives them. */
 async function nodesSeenFrom(port: number): Promise<[string, number, string | null][]> {
   const kafka = await connectKafka(port);
   const { brokers } = await kafka.ask("Metadata", 1, { topics: [] });
@@ -18,7 +18,7 @@ async function nodesSeenFrom(port: number): Promise<[string, number, string | nu
   ]);
 }
 
-Deno.test("Clients get the addresses of the listener that they came to, for all nodes", async () => {
+Deno.test("Clients receive each node's address for the listener that they connected to", async () => {
   await inFolder(async (folder) => {
     const ports = findFreePorts(6);
     const nodes = [1, 2].map((nodeId) => {
@@ -45,11 +45,11 @@ Deno.test("Clients get the addresses of the listener that they came to, for all 
         node.start();
         await node.ready({ timeoutMs: READY_TIMEOUT_MS });
       }
-      // Zones and other addresses are only in metadata once all nodes can read its newest format.
+      // Metadata includes zones and additional listeners only after all nodes support the newest metadata version.
       const inside = [["in-1", ports[1], "zone-1"], ["in-2", ports[4], "zone-2"]];
       const outside = [["out-1.example", 9001, "zone-1"], ["out-2.example", 9002, "zone-2"]];
       for (const at of [0, 3]) {
-        // On a busy machine, a node can seem dead for a moment.
+        // On a busy host, a node can briefly appear to be down.
         for (
           const [port, wanted] of [[ports[at + 2]!, outside], [ports[at + 1]!, inside]] as const
         ) {
@@ -67,7 +67,7 @@ Deno.test("Clients get the addresses of the listener that they came to, for all 
 });
 
 testThatNeeds("openssl")(
-  "Kafka clients are served inside TLS, and refused without it",
+  "Kafka clients are served over TLS, and rejected without it",
   async () => {
     await inFolder(async (folder) => {
       const { authority, certificate, key } = await makeCertificates(folder);
@@ -101,7 +101,7 @@ testThatNeeds("openssl")(
   },
 );
 
-Deno.test("Kafka clients that must log in and don't get an error with a name", async () => {
+Deno.test("Kafka clients that skip required authentication receive a specific error code", async () => {
   await inFolder(async (folder) => {
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const password = `${folder}/password`;

@@ -1,5 +1,5 @@
 /**
- * A load of producers that reconnect, and the checks at its end.
+ * Generates load with reconnecting producers, and verifies the topics afterwards.
  *
  * @module
  */
@@ -8,24 +8,24 @@ import assert from "node:assert/strict";
 import { checkTopic, describeProblems } from "../checkers/topic.ts";
 import { type Attempt, History, type Outcome } from "../checkers/history.ts";
 import { fetchTopic } from "./batches.ts";
-import { askOnce, drainTopic, RawClient } from "./raw_client.ts";
+import { drainTopic, RawClient, requestOnce } from "./raw_client.ts";
 
-/** How long a test waits for something before it fails. */
-const PATIENCE_MS = 120_000;
+/** Timeout for conditions that a test waits for. */
+const WAIT_TIMEOUT_MS = 120_000;
 const RECONNECT_PAUSE_MS = 50;
 const POLL_MS = 20;
 
-/** The shape of a load. The default is a light one. */
+/** Options of a load. The defaults give a light load. */
 export interface LoadShape {
-  /** By default a new one. */
+  /** Default: a new history. */
   history?: History;
   writersPerTopic?: number;
-  /** Requests in flight on each connection. */
+  /** Number of requests in flight on each connection. */
   depth?: number;
   /** See `WriterOptions`. */
   pauseMs?: number;
   valueBytes?: number;
-  /** The beginning of the writers' names, if one history has several loads. */
+  /** Prefix of the producers' names, for a history that several loads share. */
   prefix?: string;
 }
 
@@ -33,15 +33,15 @@ export interface LoadShape {
 export interface Load {
   /** All error responses. */
   readonly errors: readonly string[];
-  /** How many connections ended before `stop()`. */
+  /** Number of connections that closed before `stop()`. */
   readonly reconnects: number;
-  /** Stops the writers. Resolves when every request is answered or its connection has ended. */
+  /** Stops the producers. Resolves when every request has a response or its connection has closed. */
   stop(): Promise<void>;
 }
 
 /**
- * Registers topics, and starts writers. Each begins at another port. If its connection ends, it reconnects to the next
- * one, with a new name.
+ * Registers topics, and starts producers on different ports. If a producer's connection closes, it reconnects to the
+ * next port under a new name.
  */
 export async function loadTopics(
   ports: readonly number[],
@@ -74,7 +74,7 @@ export async function loadTopics(
           onError,
         });
       } catch (error) {
-        // It is reset if the node stops before it has accepted it.
+        // The connection is reset if the node stops before accepting it.
         const isDown = error instanceof Deno.errors.ConnectionRefused ||
           error instanceof Deno.errors.ConnectionReset;
         if (!isDown) throw error;
@@ -93,7 +93,7 @@ export async function loadTopics(
       Array.from({ length: writersPerTopic }, (_, w) => live(topic, t + w))
     ),
   );
-  // `stop()` reports an error. Until then it must not end the process as an unhandled rejection.
+  // `stop()` rethrows the error. Until then it must not terminate the process as an unhandled rejection.
   lives.catch(() => {});
   const load = {
     errors,
@@ -112,25 +112,25 @@ export async function loadTopics(
 /** Registers topics. */
 export async function registerTopics(port: number, topics: readonly string[]): Promise<void> {
   for (const topic of topics) {
-    // A busy cluster may not answer in time. Then it can be asked again.
+    // A busy cluster may time out. The request is idempotent, so retry it.
     await until(`${topic} is registered`, async () => {
-      assert.equal(await askOnce(port, `REGISTER ${topic}`), "OK");
+      assert.equal(await requestOnce(port, `REGISTER ${topic}`), "OK");
       return true;
     });
   }
 }
 
-/** Waits for some time. */
+/** Sleeps for `ms` milliseconds. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Waits until `condition` is true. An error counts as false. The test fails after {@link PATIENCE_MS}. */
+/** Waits until `condition` is true. An error counts as false. Fails after {@link WAIT_TIMEOUT_MS}. */
 export async function until(
   what: string,
   condition: () => boolean | Promise<boolean>,
 ): Promise<void> {
-  const endMs = Date.now() + PATIENCE_MS;
+  const endMs = Date.now() + WAIT_TIMEOUT_MS;
   for (let last: unknown;;) {
     try {
       if (await condition()) return;
@@ -142,14 +142,14 @@ export async function until(
   }
 }
 
-/** Waits until `more` entries are acknowledged. */
+/** Waits until `more` additional messages are acknowledged. */
 export async function untilAcknowledged(history: History, more: number): Promise<void> {
   const goal = history.count("ok") + more;
   await until(`${more} more acknowledgements`, () => history.count("ok") >= goal);
 }
 
-/** Consumes the topics to their end, and checks that nothing is lost, duplicated or reordered. */
-export async function assertAllThere(
+/** Consumes the topics to the end, and checks that no message is lost, duplicated or reordered. */
+export async function assertNothingLost(
   ports: readonly number[],
   history: History,
   topics: readonly string[],
@@ -162,32 +162,32 @@ export async function assertAllThere(
   }
 }
 
-/** The options of one writer, which has one connection to one node. */
+/** Options of a producer, which has one connection to one node. */
 export interface WriterOptions {
   history: History;
   port: number;
   topic: string;
-  /** Unique in the history. */
+  /** Must be unique in the history. */
   name: string;
-  /** Requests in flight. */
+  /** Number of requests in flight. */
   depth: number;
-  /** Between two requests, milliseconds. Default: none. */
+  /** Delay between two requests, in milliseconds. Default: none. */
   pauseMs?: number;
-  /** The minimal length of a value. It begins with the writer's name and a number. */
+  /** Minimum size of a value. Each value starts with the producer's name and a sequence number. */
   valueBytes: number;
-  /** Called with every error response. */
+  /** Called for each error response. */
   onError?: (answer: string) => void;
 }
 
-/** A running writer. */
+/** A running producer. */
 export interface Writer {
-  /** Resolves when the connection has ended or the writer was stopped. */
+  /** Resolves when the connection has closed or the producer was stopped. */
   readonly ended: Promise<void>;
-  /** Stops sending. Resolves when every request is answered or the connection has ended. */
+  /** Stops sending. Resolves when every request has a response or the connection has closed. */
   stop(): Promise<void>;
 }
 
-/** Writes until it is stopped or the connection ends. */
+/** Starts a producer that writes until it is stopped or its connection closes. */
 export async function startWriter(options: WriterOptions): Promise<Writer> {
   const client = await RawClient.connect(options.port);
   const inFlight: Attempt[] = [];
@@ -243,7 +243,7 @@ export async function startWriter(options: WriterOptions): Promise<Writer> {
   };
 }
 
-/** Starts a writer at each node. */
+/** Starts a producer on each node. */
 export function startWriters(
   ports: readonly number[],
   options: Omit<WriterOptions, "port">,
@@ -253,7 +253,7 @@ export function startWriters(
   );
 }
 
-/** After most errors the value may exist or not. */
+/** Classifies a response. After most errors the outcome is unknown. */
 function outcomeOf(answer: string): Outcome {
   if (answer === "OK") return "ok";
   if (/^ERR unknown topic/.test(answer)) return "failed";

@@ -1,5 +1,5 @@
 /**
- * Adds and removes nodes, and waits until the cluster knows.
+ * Adds and removes nodes, and waits for the membership change to complete.
  *
  * @module
  */
@@ -7,12 +7,12 @@
 import { findFreePorts } from "../../tools/local/free_ports.ts";
 import { LocalNode, type LocalNodeOptions } from "../../tools/local/local_node.ts";
 import { until } from "./load.ts";
-import { askHttp, metricsOf, nodesOf } from "./reports.ts";
+import { metricsOf, nodesOf, requestHttp } from "./reports.ts";
 import type { RunningCluster } from "./running_cluster.ts";
 
-/** What a removed node logs when it is started again. */
+/** Matches the error that a removed node logs when it is restarted. */
 export const REMOVED =
-  /was removed from the cluster: to have it back, start it with a new data directory/;
+  /was removed from the cluster: to rejoin, start it with a new data directory/;
 
 const votersOf = async (port: number) =>
   (await metricsOf(port)).membership_config.membership.configs.flat();
@@ -27,21 +27,21 @@ export async function joinCluster(node: LocalNode, seenFrom: number): Promise<vo
 
 /** Removes a node, and waits until it is removed from metadata and from Raft's configuration. */
 export async function removeNode(id: number, port: number): Promise<void> {
-  await askHttp(port, `DELETE /v1/nodes/${id}`);
+  await requestHttp(port, `DELETE /v1/nodes/${id}`);
   await until(`node ${id} is gone`, async () => {
     const isKnown = (await nodesOf(port)).some((node) => node.id === id);
     return !isKnown && !(await votersOf(port)).includes(id);
   });
 }
 
-/** Waits until the process ends by itself, and returns its exit code. */
+/** Waits until the process exits, and returns its exit code. */
 export async function exitCodeOf(node: LocalNode): Promise<number> {
   await until(`node ${node.options.nodeId} has ended`, () => !node.isRunning);
   return (await node.exit).code;
 }
 
-/** The client port of another running node. */
-export function portBeside(nodes: readonly LocalNode[], id: number): number {
+/** Returns the client port of a running node other than `id`. */
+export function otherClientPort(nodes: readonly LocalNode[], id: number): number {
   return nodes.find((node) => node.options.nodeId !== id && node.isRunning)!.options.clientPort;
 }
 
@@ -53,8 +53,8 @@ export interface ExtraNode {
 }
 
 /**
- * Runs a test with an additional node, which the test starts. It joins through node 1; `changes` overrides its
- * options. The node is killed at the end.
+ * Runs a test with an additional node, which the test must start. The node joins through node 1, and `changes`
+ * overrides its options. It is killed after the test.
  */
 export async function withExtraNode(
   running: RunningCluster,

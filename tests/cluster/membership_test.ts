@@ -2,19 +2,19 @@ import assert from "node:assert/strict";
 import { findFreePorts } from "../../tools/local/free_ports.ts";
 import { LocalNode } from "../../tools/local/local_node.ts";
 import {
-  askOnce,
-  assertAllThere,
+  assertNothingLost,
   exitCodeOf,
   type History,
   joinCluster,
   loadTopics,
   metricsOf,
   nodesOf,
-  portBeside,
+  otherClientPort,
   READY_TIMEOUT_MS,
   registerTopics,
   REMOVED,
   removeNode,
+  requestOnce,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
@@ -24,11 +24,15 @@ import {
 } from "./mod.ts";
 
 const ACKNOWLEDGED = 300;
-/** Segments that are small, but not so small that a removed node has to move hundreds of them. */
+/** Small segments, but large enough that a removal doesn't have to move hundreds of them. */
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "400", WALRUS_MONITOR_CHECK_MS: "500" };
 
-/** Checks that node `id` has no replicas any more, and that each segment has three others. */
-async function assertHandedOn(port: number, topics: readonly string[], id: number): Promise<void> {
+/** Checks that node `id` has no replicas left, and that each segment has three replicas on other nodes. */
+async function assertReplicasMoved(
+  port: number,
+  topics: readonly string[],
+  id: number,
+): Promise<void> {
   for (const topic of topics) {
     const state = await stateOf(port, topic);
     for (const [number, replicas] of Object.entries(state.segment_replicas)) {
@@ -75,14 +79,14 @@ Deno.test("Under load, a fourth node joins, and then a segment leader and the Ra
         joinPort: nodes[raftLeader! - 1]!.options.raftPort,
       });
       try {
-        await joinCluster(again, portBeside(nodes, follower));
+        await joinCluster(again, otherClientPort(nodes, follower));
         nodes[follower - 1] = again;
         await untilAcknowledged(history, ACKNOWLEDGED);
         const leaving = (await metricsOf(again.options.clientPort)).current_leader!;
         await removeUnderLoad(nodes, { leaving, history, topics });
         await load.stop();
         const left = nodes.filter((node) => node.options.nodeId !== leaving);
-        await assertAllThere(left.map((node) => node.options.clientPort), history, topics);
+        await assertNothingLost(left.map((node) => node.options.clientPort), history, topics);
       } finally {
         await again.kill();
       }
@@ -90,7 +94,7 @@ Deno.test("Under load, a fourth node joins, and then a segment leader and the Ra
   });
 });
 
-Deno.test("A node of another cluster is refused, and both sides say why", async () => {
+Deno.test("A node from another cluster is rejected, and both sides log the reason", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const [port] = running.clientPorts as [number];
     const third = running.nodes[2]!;
@@ -103,7 +107,7 @@ Deno.test("A node of another cluster is refused, and both sides say why", async 
       dataDir: `${options.dataDir}-foreign`,
       onLine: (line: string) => void lines.push(line),
     };
-    // Creates the other cluster on other ports. On node 3's own ports it would find node 3's cluster.
+    // Bootstraps the other cluster on different ports. On node 3's ports it would discover node 3's cluster.
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const founder = new LocalNode({ ...theirs, raftPort, clientPort });
     founder.start();
@@ -120,8 +124,11 @@ Deno.test("A node of another cluster is refused, and both sides say why", async 
         [1, 2].some((id) => running.logOf(id).some((line) => refusal.test(line))));
       const seen = (await nodesOf(port)).find((node) => node.id === 3);
       assert.equal(seen?.isLive, false);
-      assert.match(await askOnce(foreign.options.clientPort, "STATE own"), /^ERR unknown topic/);
-      assert.equal(await askOnce(port, "PUT own entry"), "OK");
+      assert.match(
+        await requestOnce(foreign.options.clientPort, "STATE own"),
+        /^ERR unknown topic/,
+      );
+      assert.equal(await requestOnce(port, "PUT own entry"), "OK");
     } finally {
       await foreign.kill();
     }
@@ -129,18 +136,18 @@ Deno.test("A node of another cluster is refused, and both sides say why", async 
     await until("node 3 is live again", async () => {
       return (await nodesOf(port)).find((node) => node.id === 3)?.isLive === true;
     });
-    assert.equal(await askOnce(third.options.clientPort, "GET own"), "OK entry");
+    assert.equal(await requestOnce(third.options.clientPort, "GET own"), "OK entry");
   });
 });
 
-Deno.test("A node that restarts on other ports is found by the others", async () => {
+Deno.test("A node that restarts on different ports is rediscovered by its peers", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const [first, second, third] = running.nodes as [LocalNode, LocalNode, LocalNode];
     const port = first.options.clientPort;
     await registerTopics(port, ["moved"]);
-    assert.equal(await askOnce(port, "PUT moved 1"), "OK");
+    assert.equal(await requestOnce(port, "PUT moved 1"), "OK");
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    // It has no --join, and finds the others by the addresses on its disk.
+    // Without --join, the node finds its peers through the addresses on its disk.
     const { joinPort: _, raftPort, clientPort, onLine: __, ...options } = third.options;
     const changes = { ...options, nodeId: 3 };
     await withExtraNode(running, changes, async ({ node: moved }) => {
@@ -152,20 +159,23 @@ Deno.test("A node that restarts on other ports is found by the others", async ()
       });
       assert.notEqual(moved.options.raftPort, raftPort);
       assert.notEqual(moved.options.clientPort, clientPort);
-      // From now on every majority needs node 3.
+      // From now on, every majority must include node 3.
       await second.kill();
-      await until("an entry is accepted", async () => await askOnce(port, "PUT moved 2") === "OK");
+      await until(
+        "an entry is accepted",
+        async () => await requestOnce(port, "PUT moved 2") === "OK",
+      );
       const movedPort = moved.options.clientPort;
-      assert.equal(await askOnce(movedPort, "GET moved"), "OK 1");
-      assert.equal(await askOnce(movedPort, "GET moved"), "OK 2");
+      assert.equal(await requestOnce(movedPort, "GET moved"), "OK 1");
+      assert.equal(await requestOnce(movedPort, "GET moved"), "OK 2");
     });
   });
 });
 
-Deno.test("Nodes that all restart on other ports find each other through --join", async () => {
+Deno.test("If all nodes restart on different ports, they find each other through --join", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     await registerTopics(running.clientPorts[0]!, ["moved"]);
-    assert.equal(await askOnce(running.clientPorts[0]!, "PUT moved 1"), "OK");
+    assert.equal(await requestOnce(running.clientPorts[0]!, "PUT moved 1"), "OK");
     await running.cluster.stop();
     const raftPorts = findFreePorts(running.nodes.length);
     const moved = running.nodes.map(({ options: { joinPort: _, ...options } }, i) =>
@@ -187,7 +197,7 @@ Deno.test("Nodes that all restart on other ports find each other through --join"
             raftPorts.every((port) => addresses.includes(`127.0.0.1:${port}`));
         });
       }
-      assert.equal(await askOnce(moved[2]!.options.clientPort, "GET moved"), "OK 1");
+      assert.equal(await requestOnce(moved[2]!.options.clientPort, "GET moved"), "OK 1");
     } finally {
       await Promise.all(moved.map((node) => node.kill()));
     }
@@ -200,9 +210,9 @@ async function removeUnderLoad(
 ): Promise<void> {
   const { leaving, history, topics } = options;
   const node = nodes.find(({ options }) => options.nodeId === leaving)!;
-  const port = portBeside(nodes, leaving);
+  const port = otherClientPort(nodes, leaving);
   await removeNode(leaving, port);
   assert.equal(await exitCodeOf(node), 0);
   await untilAcknowledged(history, ACKNOWLEDGED);
-  await assertHandedOn(port, topics, leaving);
+  await assertReplicasMoved(port, topics, leaving);
 }

@@ -1,5 +1,13 @@
 import assert from "node:assert/strict";
-import { askOnce, registerTopics, samplesOf, stateOf, until, valueOf, withCluster } from "./mod.ts";
+import {
+  registerTopics,
+  requestOnce,
+  samplesOf,
+  stateOf,
+  until,
+  valueOf,
+  withCluster,
+} from "./mod.ts";
 
 const TOPICS = ["m0", "m1", "m2", "m3"];
 const ENTRIES = 60;
@@ -18,7 +26,7 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
     await registerTopics(port, TOPICS);
     for (const topic of TOPICS) {
       for (let i = 0; i < ENTRIES; i++) {
-        assert.equal(await askOnce(clientPorts[i % 3]!, `PUT ${topic} ${VALUE}`), "OK");
+        assert.equal(await requestOnce(clientPorts[i % 3]!, `PUT ${topic} ${VALUE}`), "OK");
       }
     }
     const all = async (name: string) =>
@@ -38,7 +46,7 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
       }
     }
     await until(
-      "each topic has one leader, and each node its lease",
+      "each topic has one leader, and each node has a lease",
       async () =>
         sum(await all("walrus_leader_partitions")) === TOPICS.length &&
         sum(await all("walrus_leader_lease_valid")) === clientPorts.length,
@@ -51,8 +59,8 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
     await until("no replica is missing", async () => {
       return (await stateOf(port, TOPICS[0]!)).under_replicated_segments === 0;
     });
-    const state = JSON.parse(await askOnce(port, `STATE ${TOPICS[0]}`));
-    // On a busy machine a follower can seem lost for a moment, which causes an early rollover.
+    const state = JSON.parse(await requestOnce(port, `STATE ${TOPICS[0]}`));
+    // On a busy host a follower can briefly appear to be down, which causes an early rollover.
     assert.ok(state.segment_count >= 3 && state.segment_count === state.current_segment);
     let inSealed = 0;
     for (let number = 1; number < state.current_segment; number++) {
@@ -66,13 +74,13 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
     assert.equal(inSealed, state.last_sealed_entry_offset);
     assert.ok(inSealed >= 2 * Number(ENVIRONMENT.WALRUS_MAX_SEGMENT_ENTRIES), `${inSealed} sealed`);
     const { leader_node: leader } = state;
-    const own = JSON.parse(await askOnce(clientPorts[leader - 1]!, `STATE ${TOPICS[0]}`));
+    const own = JSON.parse(await requestOnce(clientPorts[leader - 1]!, `STATE ${TOPICS[0]}`));
     const sealed = own.last_sealed_entry_offset;
     assert.equal(own.segments[own.current_segment].count, ENTRIES - sealed);
 
     await nodes[2]!.kill();
     await until("the lag of the dead follower is reported", async () => {
-      assert.equal(await askOnce(port, `PUT ${TOPICS[0]} more`), "OK");
+      assert.equal(await requestOnce(port, `PUT ${TOPICS[0]} more`), "OK");
       const lags = (await Promise.all(
         clientPorts.slice(0, 2).map((port) =>
           samplesOf(port, "walrus_replication_lag_records", { follower: "3" })
@@ -80,7 +88,7 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
       )).flat();
       return lags.some((lag) => lag > 0);
     });
-    // There is no other node to copy to, so the missing replica is reported.
+    // No other node can host the replica, so it is reported as missing.
     await until("a missing replica is reported", async () => {
       const { segments, under_replicated_segments: missed } = await stateOf(port, TOPICS[1]!);
       return missed >= 2 && segments["1"]!.under_replicated;

@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import type { LocalNode } from "../../tools/local/local_node.ts";
 import {
-  askOnce,
   exitCodeOf,
   RawClient,
   READY_TIMEOUT_MS,
+  requestOnce,
   type RunningCluster,
   withCluster,
 } from "./mod.ts";
 
 const MESSAGES = 200;
 
-/** A file system in memory, so that a link to it really leads to another disk. Not all machines have it. */
+/** An in-memory file system, so that a symlink to it crosses a device boundary. Not every host has it. */
 const OTHER_DISK = "/dev/shm";
 
 async function append(port: number): Promise<void> {
-  assert.equal(await askOnce(port, "REGISTER t"), "OK");
+  assert.equal(await requestOnce(port, "REGISTER t"), "OK");
   const client = await RawClient.connect(port);
   for (let n = 0; n < MESSAGES; n++) await client.send(`PUT t m${n}`);
   for (let n = 0; n < MESSAGES; n++) assert.equal(await client.receive(), "OK");
@@ -28,7 +28,7 @@ async function mustHaveAll(port: number): Promise<void> {
   client.close();
 }
 
-/** All files of a directory, as they are on disk, but for the token and the socket that each start makes anew. */
+/** Returns the content of all files in a directory, except for the token and the socket, which each start recreates. */
 async function contentOf(folder: string): Promise<Map<string, string>> {
   const content = new Map<string, string>();
   for await (const { name, isSymlink } of Deno.readDir(folder)) {
@@ -43,8 +43,8 @@ async function contentOf(folder: string): Promise<Map<string, string>> {
   return content;
 }
 
-/** Starts the node without some of its files. It must end, say what is missing, and change nothing. */
-async function mustBeRefused(
+/** Starts the node with files missing. It must exit, report what is missing, and modify nothing. */
+async function assertStartupFails(
   { running, node, why }: { running: RunningCluster; node: LocalNode; why: RegExp },
 ): Promise<void> {
   const { dataDir, nodeId } = node.options;
@@ -53,11 +53,11 @@ async function mustBeRefused(
   assert.equal(await exitCodeOf(node), 1);
   const line = running.logOf(nodeId).at(-1)!;
   assert.match(line, why);
-  assert.match(line, /Nothing was changed\. Bring the files back and start again/);
+  assert.match(line, /Nothing was changed\. Restore the files and start again/);
   assert.deepEqual(await contentOf(dataDir), before, "nothing was changed");
 }
 
-Deno.test("A single node whose data file is on a disk that isn't mounted at one start loses nothing", async () => {
+Deno.test("A single node loses nothing if the disk with a data file is temporarily unmounted", async () => {
   const dir = await Deno.stat(OTHER_DISK).then(() => OTHER_DISK, () => undefined);
   const otherDisk = await Deno.makeTempDir({ prefix: "walrus-disk-", ...(dir && { dir }) });
   try {
@@ -72,7 +72,7 @@ Deno.test("A single node whose data file is on a disk that isn't mounted at one 
       await Deno.symlink(there, here);
 
       await Deno.rename(there, `${there}-away`);
-      await mustBeRefused({ running, node, why: /data-00000001 is missing/ });
+      await assertStartupFails({ running, node, why: /data-00000001 is missing/ });
       await Deno.rename(`${there}-away`, there);
       node.start();
       await node.ready({ timeoutMs: READY_TIMEOUT_MS });
@@ -83,7 +83,7 @@ Deno.test("A single node whose data file is on a disk that isn't mounted at one 
   }
 });
 
-Deno.test("A single node that finds nothing but node.json makes no new store, and has all when the rest is back", async () => {
+Deno.test("A single node that finds only node.json creates no new log store, and recovers when its files return", async () => {
   await withCluster({}, async (running) => {
     const node = running.nodes[0]!;
     const { dataDir, clientPort } = node.options;
@@ -95,7 +95,7 @@ Deno.test("A single node that finds nothing but node.json makes no new store, an
       .filter((name) => /^(data|checkpoint)-|^reserve$/.test(name));
     assert(names.length >= 4, names.join());
     for (const name of names) await Deno.rename(`${dataDir}/${name}`, `${away}/${name}`);
-    await mustBeRefused({ running, node, why: /checkpoint-a and checkpoint-b are missing/ });
+    await assertStartupFails({ running, node, why: /checkpoint-a and checkpoint-b are missing/ });
     for (const name of names) await Deno.rename(`${away}/${name}`, `${dataDir}/${name}`);
     node.start();
     await node.ready({ timeoutMs: READY_TIMEOUT_MS });

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { readMessages } from "../../server/records/mod.ts";
 import { RECORDED_MESSAGES, recordedBatches } from "../helpers/records/mod.ts";
 import { connectKafka, until, withCluster } from "./mod.ts";
 
 const NO_ERROR = 0;
 
-Deno.test("Text clients read what Kafka clients packed, and the other way round", async () => {
+Deno.test("Text clients read compressed batches from Kafka clients, and Kafka clients read text messages", async () => {
   const batches = await recordedBatches();
   await withCluster({}, async ({ cluster, clientPorts }) => {
     const kafka = await connectKafka(clientPorts[0]!);
-    await using client = await WalrusClient.connect(cluster.addresses, PATIENT);
+    await using client = await WalrusClient.connect(cluster.addresses, LONG_TIMEOUT);
     await client.register("logs");
     for (const { records } of batches) {
-      // It is refused until all nodes have said that they can read it.
+      // The batch is rejected until all nodes have announced support for it.
       await until("the batch is stored", async () => {
         const { responses: [topic] } = await kafka.ask("Produce", 9, {
           acks: -1,

@@ -1,6 +1,6 @@
 /**
- * Tools for tests of real clusters: nodes as child processes, a client that is written only from the protocol's
- * description, producers that record what they were told, and checkers for what is read in the end.
+ * Tools for testing real clusters: nodes as child processes, an independent text protocol client, producers that record
+ * their responses, and checkers for the final content of topics.
  *
  * @module
  */

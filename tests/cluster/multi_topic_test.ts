@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import {
-  assertAllThere,
+  assertNothingLost,
   drainTopic,
   loadTopics,
   RawClient,
@@ -12,14 +12,14 @@ import {
 
 const namesOf = (count: number) => Array.from({ length: count }, (_, i) => `topic-${i}`);
 
-Deno.test("Forty topics under load keep their own entries and order when a node is killed", async () => {
+Deno.test("Forty topics under load keep their messages separate and in order when a node is killed", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "50" }, async (running) => {
     const ports = running.clientPorts;
     const topics = namesOf(40);
     const shape = { writersPerTopic: 1, valueBytes: 100 };
     const { history, load } = await loadTopics(ports, topics, shape);
     const leaders = await Promise.all(topics.map((topic) => stateOf(ports[1]!, topic)));
-    // New topics are led by the nodes in turn.
+    // Leaders of new topics are assigned round-robin.
     assert.equal(new Set(leaders.map((state) => state.segment_leaders["1"])).size, 3);
     await untilAcknowledged(history, 1500);
     await running.nodes[1]!.kill();
@@ -31,11 +31,11 @@ Deno.test("Forty topics under load keep their own entries and order when a node 
         .map(({ topic }) => topic),
     );
     assert.equal(written.size, topics.length);
-    await assertAllThere(ports, history, topics);
+    await assertNothingLost(ports, history, topics);
   });
 });
 
-Deno.test("One connection can write and read many topics in turn", async () => {
+Deno.test("One connection can interleave writes and reads of many topics", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "20" }, async (running) => {
     const topics = namesOf(12);
     await registerTopics(running.clientPorts[0]!, topics);

@@ -1,6 +1,6 @@
 /**
- * Three nodes in three network namespaces with a bridge between them. Packets between any two nodes can be dropped in
- * either direction. Clients connect through a relay in the test's process, so they are not affected.
+ * Runs three nodes in separate network namespaces, connected by a bridge. Packets between any two nodes can be dropped
+ * in either direction. Clients connect through a relay in the test process, so they are not affected.
  *
  * @module
  */
@@ -9,17 +9,17 @@ import { findFreePorts, LOCAL_NODES, type NodeNamespace } from "../../tools/loca
 import type { Address, Connection, Listener } from "../../world/mod.ts";
 import { TcpNetwork } from "../../world/real/mod.ts";
 
-/** The priority of rules that drop packets: before the rule that delivers packets to the machine's own addresses. */
+/** Priority of the routing rules that drop packets. They must precede the rule for local delivery. */
 const DROP_PRIORITY = 10;
 const LOCAL_PRIORITY = 100;
-/** For a relay and its node, milliseconds. */
+/** Timeout for a relay's connection to its node, in milliseconds. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
 const tcp: Readonly<TcpNetwork> = new TcpNetwork();
 
-/** A network of three nodes. */
+/** Owns the namespaces, the bridge and the relays of a three-node network. */
 export class Namespaces {
-  /** Another test on the machine may have its own network, or may have left one. */
+  /** Random, because another test on this host may have its own network, or may have left one behind. */
   readonly #name = `w${crypto.randomUUID().slice(0, 8)}`;
   readonly #subnet = freeSubnet(Deno.networkInterfaces().map(({ address }) => address));
   readonly #cuts: Set<string> = new Set();
@@ -30,7 +30,7 @@ export class Namespaces {
     this.clientPorts = findFreePorts(LOCAL_NODES);
   }
 
-  /** Runs a test with a new network, and removes the network. */
+  /** Runs a test with a new network, and removes the network afterwards. */
   static async with<T>(test: (namespaces: Namespaces) => Promise<T>): Promise<T> {
     const namespaces = new Namespaces();
     try {
@@ -41,7 +41,7 @@ export class Namespaces {
     }
   }
 
-  /** Why this machine can't create network namespaces. `null`: it can. */
+  /** Returns why this host can't create network namespaces, or `null` if it can. */
   static async whyNot(): Promise<string | null> {
     try {
       await Namespaces.with(async (namespaces) => {
@@ -54,14 +54,14 @@ export class Namespaces {
     }
   }
 
-  /** Where a node is started. */
-  readonly placeOf = (nodeId: number): NodeNamespace => ({
+  /** Returns the namespace in which a node runs. */
+  readonly namespaceOf = (nodeId: number): NodeNamespace => ({
     host: this.#addressOf(nodeId),
     joinHost: this.#addressOf(1),
     prefix: ["ip", "netns", "exec", this.#nameOf(nodeId)],
   });
 
-  /** Drops everything that `from` sends to `to`, but not the other direction. */
+  /** Drops all packets from `from` to `to`. The other direction is not affected. */
   async cut(from: number, to: number): Promise<void> {
     const cut = `${from}-${to}`;
     if (this.#cuts.has(cut)) return;
@@ -78,7 +78,7 @@ export class Namespaces {
     await mustRun("ip", "-n", this.#nameOf(to), "rule", "add", ...rule);
   }
 
-  /** Drops everything between a node and all others. */
+  /** Drops all packets between a node and its peers. */
   async isolate(nodeId: number): Promise<void> {
     for (const other of this.#ids.filter((id) => id !== nodeId)) {
       await this.cut(nodeId, other);
@@ -86,7 +86,7 @@ export class Namespaces {
     }
   }
 
-  /** Ends all cuts. */
+  /** Heals all network partitions. */
   async heal(): Promise<void> {
     for (const id of this.#ids) {
       const args = ["-n", this.#nameOf(id), "rule", "del", "pref", `${DROP_PRIORITY}`];
@@ -120,7 +120,7 @@ export class Namespaces {
       await mustRun("ip", "-n", name, "addr", "add", `${this.#addressOf(id)}/24`, "dev", "eth0");
       await mustRun("ip", "-n", name, "link", "set", "lo", "up");
       await mustRun("ip", "-n", name, "link", "set", "eth0", "up");
-      // Rule 0 delivers packets to own addresses, and no rule can be before it. So it gets a later priority.
+      // Rule 0 delivers packets to local addresses, and no rule can precede it. Move it to a later priority.
       await mustRun(
         "ip",
         "-n",
@@ -147,7 +147,7 @@ export class Namespaces {
   }
 }
 
-/** Returns the beginning of addresses that the machine doesn't use. Else clients could reach the nodes of another network. */
+/** Returns an address prefix that this host doesn't use, so that clients can't reach the nodes of another network. */
 export function freeSubnet(used: readonly string[]): string {
   const free = Array.from({ length: 256 }, (_, i) => `10.213.${i}`)
     .filter((subnet) => !used.some((address) => address.startsWith(`${subnet}.`)));
@@ -155,7 +155,7 @@ export function freeSubnet(used: readonly string[]): string {
   return free[Math.floor(Math.random() * free.length)]!;
 }
 
-/** Accepts connections on a loopback port, and forwards their bytes to the same port of another host. */
+/** Accepts connections on a loopback port, and forwards them to the same port on another host. */
 class Relay {
   readonly #listener: Listener;
   readonly #to: Address;
@@ -187,10 +187,10 @@ class Relay {
       const node = await tcp.connect(this.#to, { timeoutMs: CONNECT_TIMEOUT_MS });
       both.push(node);
       this.#connections.add(node);
-      // When one side ends, the other one is closed, too. No program here half-closes connections.
+      // When one side closes, close the other one, too. No program in these tests half-closes a connection.
       await Promise.race([copy(client, node), copy(node, client)]);
     } catch {
-      // The node refused the connection, or one side broke.
+      // The node refused the connection, or one side failed.
     }
     for (const connection of both) {
       connection.close();
@@ -206,7 +206,7 @@ async function copy(from: Connection, to: Connection): Promise<void> {
   }
 }
 
-/** Runs a program to its end. @throws if it fails. */
+/** Runs a program to completion. @throws if it fails. */
 export async function mustRun(command: string, ...args: string[]): Promise<void> {
   const { success, stderr } = await new Deno.Command(command, { args }).output();
   if (success) return;

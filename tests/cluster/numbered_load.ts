@@ -1,5 +1,5 @@
 /**
- * Numbered messages to thousands of partitions, and a check of what is there after a node was killed.
+ * Writes numbered messages to thousands of partitions, and verifies them after a node was killed.
  *
  * @module
  */
@@ -10,36 +10,36 @@ import { fetchValues } from "./batches.ts";
 import { pause } from "./load.ts";
 import { frame, RawClient } from "./raw_client.ts";
 
-/** Each writes to its own partitions, in bursts: so a node has commits of one write and of thousands. */
+/** Each connection writes bursts to its own partitions, so group commits range from one write to thousands. */
 const CONNECTIONS = 8;
-/** Messages of one burst on one connection. */
+/** Maximum number of messages in one burst on one connection. */
 const BURST_MAX = 1000;
-/** So long that the store writes it to the partition's own place: then a commit syncs several files. */
+/** Large enough to bypass the journal, so that one group commit syncs several files. */
 const LONG_BYTES = 600_000;
 const SHORT_BYTES_MAX = 6000;
 const RETRY_MS = 20;
-/** How long partitions may refuse to be read after a start. */
-const PATIENCE_MS = 120_000;
+/** Maximum time for which partitions may be unreadable after a start. */
+const WAIT_TIMEOUT_MS = 120_000;
 
 interface Partition {
-  /** As in `PUT logs/3 …`. */
+  /** The partition's name, as in `PUT logs/3 …`. */
   name: string;
-  /** The next message's number. No number is used twice. */
+  /** Number of the next message. Numbers are never reused. */
   next: number;
-  /** Acknowledged since the last check. */
+  /** Numbers that were acknowledged since the last check. */
   acknowledged: number[];
-  /** The numbers that the partition has, by offset, as far as it was checked. */
+  /** The message numbers in the partition, by offset, up to the last check. */
   found: number[];
 }
 
-/** The messages of one topic. */
+/** Produces and verifies the messages of one topic. */
 export class NumberedLoad {
   readonly #port: number;
   readonly #partitions: readonly Partition[];
   readonly #onAcknowledged: (id: string) => void;
   #acknowledged = 0;
 
-  /** `onAcknowledged` is called with the id of each message that was acknowledged. It is `ID …ID;`. */
+  /** `onAcknowledged` is called with the id of each acknowledged message. A value has the form `ID …ID;`. */
   constructor(
     port: number,
     topic: string,
@@ -55,19 +55,19 @@ export class NumberedLoad {
     });
   }
 
-  /** How many messages were acknowledged. */
+  /** Number of acknowledged messages. */
   get acknowledged(): number {
     return this.#acknowledged;
   }
 
-  /** Writes until the node ends, or `isOver` returns true. */
+  /** Writes until the node exits, or `isOver` returns true. */
   async run(isOver: () => boolean = () => false): Promise<void> {
     await this.#share(async (own, client) => {
       while (!isOver() && await this.#burst(own, client));
     });
   }
 
-  /** Reads all that has come since the last check: every acknowledged message must be there, once and in order. */
+  /** Reads the messages since the last check. Every acknowledged message must be present, once and in order. */
   async check(): Promise<void> {
     await this.#share(async (own) => {
       for (const partition of own) {
@@ -81,7 +81,7 @@ export class NumberedLoad {
     });
   }
 
-  /** Reads everything again: it must be as it was at the last check. */
+  /** Rereads all messages. They must be unchanged since the last check. */
   async checkAll(): Promise<void> {
     await this.#share(async (own) => {
       for (const partition of own) {
@@ -108,7 +108,7 @@ export class NumberedLoad {
     }));
   }
 
-  /** Sends some messages, and waits for the answers. Returns false if the connection has ended. */
+  /** Sends a burst of messages, and waits for the responses. Returns false if the connection has closed. */
   async #burst(own: readonly Partition[], client: RawClient): Promise<boolean> {
     const count = Math.ceil(Math.min(BURST_MAX, own.length) ** Math.random());
     const first = Math.floor(Math.random() * own.length);
@@ -119,7 +119,7 @@ export class NumberedLoad {
     const frames = sent.map(({ partition: { name }, number }) =>
       frame(`PUT ${name} ${valueOf(name, number)}`)
     );
-    // The node may end while this is sent. The answers tell.
+    // The node may exit during the send. The missing responses reveal that.
     const sending = client.sendBytes(concatBytes(frames)).catch(() => {});
     for (const { partition, number } of sent) {
       const answer = await client.receive();
@@ -134,9 +134,9 @@ export class NumberedLoad {
   }
 }
 
-/** Appends the numbers in a partition, from the offset `found.length` on. */
+/** Reads a partition from offset `found.length`, and appends its message numbers to `found`. */
 async function readNew(port: number, partition: Partition, found: number[]): Promise<void> {
-  const endMs = performance.now() + PATIENCE_MS;
+  const endMs = performance.now() + WAIT_TIMEOUT_MS;
   for (;;) {
     const { status, values } = await fetchValues(port, partition.name, { offset: found.length });
     if (status === 503 && performance.now() < endMs) {
@@ -158,10 +158,10 @@ function idOf(partition: string, number: number): string {
   return `${partition}:${number}`;
 }
 
-/** Begins and ends with its id. Its length depends on its number. */
+/** Returns a value that starts and ends with its id. Its size depends on its number. */
 function valueOf(partition: string, number: number): string {
   const id = idOf(partition, number);
-  // Every tenth message of every tenth partition.
+  // Every tenth message of every tenth partition is large.
   const isLong = id.endsWith("0") && partition.endsWith("0");
   const mixed = Math.imul(number + 1, 0x9e3779b1) >>> 0;
   const length = isLong ? LONG_BYTES : mixed % SHORT_BYTES_MAX;

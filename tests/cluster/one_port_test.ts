@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../world/mod.ts";
-import { askOnce, frame, pause, RawClient, stepsOf, withCluster } from "./mod.ts";
+import { frame, pause, RawClient, requestOnce, stepsOf, withCluster } from "./mod.ts";
 import { valueOf } from "./reports.ts";
 
 const latin = (text: string) => Uint8Array.from(text, (letter) => letter.charCodeAt(0));
@@ -8,13 +8,13 @@ const latin = (text: string) => Uint8Array.from(text, (letter) => letter.charCod
 /** ApiVersions, version 0, correlation id 7, client id "c". */
 const API_VERSIONS = Uint8Array.of(0, 0, 0, 11, 0, 18, 0, 0, 0, 0, 0, 7, 0, 1, 99);
 const HTTP_REQUEST = latin("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-/** The first bytes of a ClientHello of 512 bytes. */
+/** The first bytes of a 512-byte TLS ClientHello. */
 const HALF_TLS_HELLO = Uint8Array.of(22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3, 1, 2, 3);
 const SILENT = 200;
 const NEW_CONNECTIONS = 1500;
 const BUSY_CLIENTS = 50;
 
-/** Sends bytes and returns the first `countMin` bytes of the answer, or all if the node closes the connection. */
+/** Sends bytes. Returns the first `countMin` bytes of the response, or all of it if the node closes the connection. */
 async function responseTo(
   port: number,
   request: Uint8Array,
@@ -37,7 +37,7 @@ async function readMin(connection: Deno.TcpConn, countMin: number): Promise<Uint
   return concatBytes(parts);
 }
 
-/** Kafka's answer begins with its length and the request's correlation id. */
+/** Checks that a response starts with its length and the request's correlation id. */
 function assertKafkaResponse(answer: Uint8Array): void {
   const head = new DataView(answer.buffer, answer.byteOffset);
   assert.ok(answer.length >= 10, `${answer}`);
@@ -45,8 +45,8 @@ function assertKafkaResponse(answer: Uint8Array): void {
 }
 
 /**
- * Clients that put messages without a pause until `stop` is called. Some may fail: under this load a slow machine replaces
- * leaders.
+ * Runs clients that produce continuously until `stop` is called. Some requests may fail, because this load causes
+ * failovers on a slow host.
  */
 async function keepBusy(port: number): Promise<{ stop: () => Promise<void> }> {
   let isStopping = false;
@@ -61,7 +61,7 @@ async function keepBusy(port: number): Promise<{ stop: () => Promise<void> }> {
     }
     client.close();
   }));
-  working.catch(() => {}); // `stop` reports it
+  working.catch(() => {}); // `stop` rethrows the error
   const stop = async () => {
     isStopping = true;
     await working;
@@ -73,7 +73,7 @@ Deno.test("One port serves all protocols", async (t) => {
   const step = stepsOf(t);
   await withCluster({}, async ({ clientPorts }) => {
     const [port] = clientPorts as [number];
-    assert.equal(await askOnce(port, "REGISTER logs"), "OK");
+    assert.equal(await requestOnce(port, "REGISTER logs"), "OK");
 
     await step("The first bytes may arrive one at a time", async () => {
       for (const request of [frame("PUT logs slowly"), API_VERSIONS, HTTP_REQUEST]) {
@@ -89,19 +89,19 @@ Deno.test("One port serves all protocols", async (t) => {
         else if (request === HTTP_REQUEST) assert.match(shown(answer), /^HTTP/);
         else assert.equal(shown(answer), "\x02\0\0\0OK");
       }
-      assert.equal(await askOnce(port, "GET logs"), "OK slowly");
+      assert.equal(await requestOnce(port, "GET logs"), "OK slowly");
     });
 
-    await step("HTTP clients are answered, and may ask again", async () => {
+    await step("HTTP clients are served, and can reuse the connection", async () => {
       const answer = shown(await responseTo(port, HTTP_REQUEST, 200));
       assert.match(answer, /^HTTP\/1\.1 \d+ .*\r\nConnection: keep-alive\r\n/s);
     });
 
-    await step("A TLS client is disconnected at once where there is no certificate", async () => {
+    await step("A TLS client is disconnected immediately if there is no certificate", async () => {
       assert.equal((await responseTo(port, HALF_TLS_HELLO, Infinity)).length, 0);
     });
 
-    await step("Silent and garbage connections disturb nobody", async () => {
+    await step("Idle connections and garbage don't affect other clients", async () => {
       const others: RawClient[] = [];
       const beginnings = [
         new Uint8Array(0),
@@ -116,22 +116,22 @@ Deno.test("One port serves all protocols", async (t) => {
         await client.sendBytes(beginnings[i % beginnings.length]!);
         others.push(client);
       }
-      assert.equal(await askOnce(port, "PUT logs still here"), "OK");
-      assert.equal(await askOnce(port, "GET logs"), "OK still here");
+      assert.equal(await requestOnce(port, "PUT logs still here"), "OK");
+      assert.equal(await requestOnce(port, "GET logs"), "OK still here");
       const count = (protocol: string) => valueOf(port, "walrus_client_connections", { protocol });
       const counts = { unknown: await count("unknown"), http: await count("http") };
       assert.ok(counts.unknown >= SILENT / 2 && counts.http >= 1, JSON.stringify(counts));
       assert.equal(await others[0]!.ask("PUT logs silent until now"), "OK");
-      assert.equal(await askOnce(port, "GET logs"), "OK silent until now");
+      assert.equal(await requestOnce(port, "GET logs"), "OK silent until now");
       for (const client of others) client.close();
     });
 
     await step(
-      `${NEW_CONNECTIONS} clients of all protocols at once, beside busy ones`,
+      `${NEW_CONNECTIONS} clients of all protocols connect concurrently, under load`,
       async () => {
         const busy = await keepBusy(port);
         await Promise.all(Array.from({ length: NEW_CONNECTIONS }, async (_, i) => {
-          if (i % 3 === 0) assert.equal(await askOnce(port, "PING"), "OK");
+          if (i % 3 === 0) assert.equal(await requestOnce(port, "PING"), "OK");
           else if (i % 3 === 1) assertKafkaResponse(await responseTo(port, API_VERSIONS, 10));
           else assert.match(shown(await responseTo(port, HTTP_REQUEST, 10)), /^HTTP/);
         }));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type Message, PartitionNeededError, WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
-import { askOnce, RawClient, stepsOf, until, withCluster } from "./mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
+import { RawClient, requestOnce, stepsOf, until, withCluster } from "./mod.ts";
 
 const PARTITIONS = 6;
 const KEYS = 20;
@@ -12,16 +12,16 @@ const textOf = (bytes: Uint8Array | null) => new TextDecoder().decode(bytes!);
 Deno.test("A topic with several partitions", async (t) => {
   const step = stepsOf(t);
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "10" }, async ({ cluster, clientPorts }) => {
-    await using client = await WalrusClient.connect(cluster.addresses, PATIENT);
-    // It is refused until all nodes have said that they know partitions.
+    await using client = await WalrusClient.connect(cluster.addresses, LONG_TIMEOUT);
+    // The request is rejected until all nodes have announced support for partitions.
     await until(
       "the topic is registered",
       () => client.register("orders", { partitions: PARTITIONS }).then(() => true, () => false),
     );
 
-    await step("Messages of one key stay in order, in one partition", async () => {
+    await step("Messages with the same key go to one partition, in order", async () => {
       const clients = await Promise.all(
-        clientPorts.map((port) => WalrusClient.connect(`127.0.0.1:${port}`, PATIENT)),
+        clientPorts.map((port) => WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT)),
       );
       for (let round = 0; round < ROUNDS; round++) {
         await Promise.all(
@@ -53,7 +53,7 @@ Deno.test("A topic with several partitions", async (t) => {
     });
 
     await step(
-      "PUTs of one connection go to one partition, and GET drains all of them",
+      "PUTs of one connection go to one partition, and GET drains all partitions",
       async () => {
         const before = await client.offsets("orders");
         const writers = await Promise.all(clientPorts.map((port) => RawClient.connect(port)));
@@ -73,7 +73,9 @@ Deno.test("A topic with several partitions", async (t) => {
         for (let answer; (answer = await reader.ask("GET orders")) !== "EMPTY";) taken.push(answer);
         reader.close();
         assert.equal(taken.length, expected);
-        for (const port of clientPorts) assert.equal(await askOnce(port, "GET orders"), "EMPTY");
+        for (const port of clientPorts) {
+          assert.equal(await requestOnce(port, "GET orders"), "EMPTY");
+        }
       },
     );
 
@@ -97,13 +99,13 @@ Deno.test("A topic with several partitions", async (t) => {
       );
     });
 
-    await step("More partitions can be added, and the topic is deleted as a whole", async () => {
+    await step("Partitions can be added, and a topic deletion removes all of them", async () => {
       await client.register("orders", { partitions: PARTITIONS + 2 });
       assert.equal((await client.offsets("orders")).length, PARTITIONS + 2);
       await assert.rejects(client.register("orders", { partitions: 2 }));
       await client.http("DELETE /v1/topics/orders");
       for (const port of clientPorts) {
-        assert.match(await askOnce(port, "GET orders/1"), /^ERR unknown topic orders\/1/);
+        assert.match(await requestOnce(port, "GET orders/1"), /^ERR unknown topic orders\/1/);
       }
     });
   });

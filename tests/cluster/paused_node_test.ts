@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import {
-  askOnce,
-  assertAllThere,
+  assertNothingLost,
   History,
   pause,
+  requestOnce,
   startWriters,
   untilAcknowledged,
   withCluster,
 } from "./mod.ts";
 
-/** Longer than a lease, and longer than a failover takes. */
+/** Longer than both the leader lease and a failover. */
 const STOPPED_MS = 4000;
 
 Deno.test("A node that is paused for longer than its lease loses nothing", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "300" }, async (running) => {
     const history = new History();
-    assert.equal(await askOnce(running.clientPorts[0]!, "REGISTER paused"), "OK");
+    assert.equal(await requestOnce(running.clientPorts[0]!, "REGISTER paused"), "OK");
     const shape = { history, topic: "paused", depth: 8, valueBytes: 200 };
     const writers = await startWriters(running.clientPorts, { ...shape, name: "paused" });
     for (const node of running.nodes) {
@@ -27,6 +27,6 @@ Deno.test("A node that is paused for longer than its lease loses nothing", async
     await untilAcknowledged(history, 500);
     await Promise.all(writers.map((writer) => writer.stop()));
     await running.restart();
-    await assertAllThere(running.clientPorts, history, ["paused"]);
+    await assertNothingLost(running.clientPorts, history, ["paused"]);
   });
 });

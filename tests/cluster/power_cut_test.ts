@@ -1,6 +1,6 @@
 /**
- * Power cuts on a real file system, under load, on a disk that is full or refuses writes half of the time. Nothing that was
- * acknowledged may be missing. For a hundred of them: `WALRUS_TEST_EFFORT=20`.
+ * Simulates power failures on a real file system under load. Half of the time the disk is also full or fails writes. No
+ * acknowledged write may be lost. With `WALRUS_TEST_EFFORT=20` the test runs a hundred power failures.
  */
 
 // deno-lint-ignore-file no-console -- the numbers are a result of the test
@@ -14,21 +14,21 @@ import {
 import { FaultyVolume, seedsFrom, skippable, withinTime } from "../helpers/world/mod.ts";
 
 const VOLUME_MIB = 192;
-/** The load goes on for up to so long at a time. */
+/** Maximum duration of one load phase. */
 const LOAD_MS_MAX = 400;
-/** What is left on a full disk, at most. */
+/** Maximum free space that is left when the test fills the disk. */
 const LEFT_BYTES_MAX = 4 << 20;
 
 const somewhat = (max: number) => Math.random() * max;
 const isTails = () => Math.random() < 0.5;
 
-/** One machine with a store, from one power cut to the next. */
+/** A host with a log store, which the test power-cycles. */
 class Machine {
   readonly #ends: AcknowledgedEnds = new Map();
   readonly #volume: FaultyVolume;
   readonly #place: { directory: string; backend: string };
   #writer!: WriterProcess;
-  /** What has happened, for the error. */
+  /** Event log for the failure message. */
   #events: string[] = [];
   readonly counts = { cuts: 0, refused: 0, full: 0, failedStores: 0, records: 0 };
 
@@ -37,7 +37,7 @@ class Machine {
     this.#place = { directory: `${volume.path}/data`, backend };
   }
 
-  /** Loads the store, makes the disk fail as `fault` says, cuts the power, and looks for what was acknowledged. */
+  /** Runs a load, injects the disk fault, cuts the power, and verifies all acknowledged writes. */
   async run(fault: "none" | "refuses" | "full"): Promise<void> {
     this.#events = [fault];
     await this.#start();
@@ -45,7 +45,7 @@ class Machine {
       await delay(somewhat(LOAD_MS_MAX));
       if (fault === "refuses") await this.#refuse();
       if (fault === "full") await this.#fill();
-      // While ext4 shuts down, a sync in flight may succeed although nothing was written. Without power nobody is told.
+      // While ext4 shuts down, an in-flight sync may succeed without writing. A real outage acknowledges nothing.
       await this.#writer.freeze();
       this.#volume.cutPower();
       this.counts.cuts++;
@@ -80,7 +80,7 @@ class Machine {
     if (!isFailed) this.#events.push("unnoticed");
     else this.counts.failedStores++;
     if (isTails()) return;
-    // The disk works again. The process goes on for a moment, and is then started again: the page cache has everything.
+    // The disk recovers. The process runs briefly and then restarts, with all its writes still in the page cache.
     await this.#volume.acceptNewBlocks();
     await delay(somewhat(LOAD_MS_MAX));
     if (!isFailed) return;
@@ -125,7 +125,7 @@ Deno.test({
   ...skippable("A volume's old file system is gone after a restart, in all namespaces", whyNot),
   fn: () =>
     FaultyVolume.with({ sizeMiB: 8 }, async (volume) => {
-      // It keeps a copy of all mounts until its input ends.
+      // This process holds a copy of all mounts until its stdin closes.
       const holder = new Deno.Command("unshare", {
         args: ["--mount", "sh", "-c", "echo ready && exec cat"],
         stdin: "piped",

@@ -1,5 +1,5 @@
 /**
- * Kafka's clients in processes of their own. `tests/conformance/kafka/install.sh python java` installs them.
+ * Runs Kafka clients as child processes. `tests/conformance/kafka/install.sh python java` installs them.
  *
  * @module
  */
@@ -8,31 +8,31 @@ import { fileURLToPath } from "node:url";
 import { readLines } from "../../world/mod.ts";
 
 const INSTALLED = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
-/** Has librdkafka. */
+/** A Python interpreter with librdkafka. */
 export const PYTHON = `${INSTALLED}/venv/bin/python`;
 /** The class path of the Java client. */
 export const KAFKA_JARS = `${INSTALLED}/kafka/libs/*`;
 
-/** A client in a process of its own. */
+/** A client in a child process. */
 export interface Program {
-  /** Resolves when it has ended, and all its lines are read. */
+  /** Resolves when the process has exited and all its output is read. */
   readonly ended: Promise<unknown>;
-  /** Resolves when it has ended. */
+  /** Sends a signal, and resolves when the process has exited. */
   kill(signal: Deno.Signal): Promise<void>;
 }
 
-/** Why a test with this client is skipped; `null`: it is there. */
+/** Returns the reason to skip a test that needs this client, or `null` if it is installed. */
 export function whyNoClient(client: "python" | "java"): Promise<string | null> {
   return Deno.stat(`${INSTALLED}/${client === "python" ? "venv/ok" : "kafka/downloaded"}`)
     .then(() => null, () => "tests/conformance/kafka/install.sh was not run");
 }
 
-/** The path of a file in `tests/conformance/kafka/clients/`. */
+/** Returns the path of a file in `tests/conformance/kafka/clients/`. */
 export function clientSource(name: string): string {
   return fileURLToPath(new URL(`../conformance/kafka/clients/${name}`, import.meta.url));
 }
 
-/** Starts a program. `onLine` gets the words of each line that it prints. */
+/** Starts a program. `onLine` receives each output line, split into tokens. */
 export function startProgram(
   [command, ...args]: readonly string[],
   onLine: (words: string[]) => void,
@@ -50,7 +50,7 @@ export function startProgram(
       try {
         child.kill(signal);
       } catch {
-        // It has ended.
+        // The process has already exited.
       }
       await ended;
     },

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { askOnce, drainTopic, RawClient, stepsOf, withCluster } from "./mod.ts";
+import { drainTopic, RawClient, requestOnce, stepsOf, withCluster } from "./mod.ts";
 
 const SEGMENT_ENTRIES = 10;
 
-/** Wrong requests after which the connection stays open, and the error that each gets. */
+/** Invalid requests that leave the connection open, with the expected errors. */
 const REFUSED: [request: string | Uint8Array, expected: RegExp][] = [
   ["", /^ERR /],
   [" ", /^ERR /],
@@ -52,23 +52,26 @@ function concat(text: string, bytes: Uint8Array): Uint8Array {
   return whole;
 }
 
-Deno.test("The client protocol", async (t) => {
+Deno.test("The text protocol", async (t) => {
   const step = stepsOf(t);
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: `${SEGMENT_ENTRIES}` }, async (running) => {
     const [first, second, third] = running.clientPorts as [number, number, number];
 
-    await step("REGISTER answers OK, also the second time and on another node", async () => {
-      assert.equal(await askOnce(first, "REGISTER logs"), "OK");
-      assert.equal(await askOnce(first, "REGISTER logs"), "OK");
-      assert.equal(await askOnce(second, "REGISTER logs"), "OK");
-      assert.equal(await askOnce(third, `REGISTER ${"x".repeat(249)}`), "OK");
-      assert.match(await askOnce(third, `REGISTER ${"x".repeat(250)}`), /^ERR .*250 characters/);
-      assert.equal(await askOnce(third, "REGISTER Az09._-"), "OK");
+    await step("REGISTER returns OK, even if repeated or sent to another node", async () => {
+      assert.equal(await requestOnce(first, "REGISTER logs"), "OK");
+      assert.equal(await requestOnce(first, "REGISTER logs"), "OK");
+      assert.equal(await requestOnce(second, "REGISTER logs"), "OK");
+      assert.equal(await requestOnce(third, `REGISTER ${"x".repeat(249)}`), "OK");
+      assert.match(
+        await requestOnce(third, `REGISTER ${"x".repeat(250)}`),
+        /^ERR .*250 characters/,
+      );
+      assert.equal(await requestOnce(third, "REGISTER Az09._-"), "OK");
     });
 
-    await step("GET answers EMPTY on every node while there is nothing", async () => {
+    await step("GET returns EMPTY on every node while the topic is empty", async () => {
       for (const port of running.clientPorts) {
-        assert.equal(await askOnce(port, "GET logs"), "EMPTY");
+        assert.equal(await requestOnce(port, "GET logs"), "EMPTY");
       }
     });
 
@@ -85,17 +88,17 @@ Deno.test("The client protocol", async (t) => {
       reader.close();
     });
 
-    await step("Commands without a payload ignore white space at the end", async () => {
+    await step("Commands without a payload ignore trailing whitespace", async () => {
       for (const behind of [" ", "\n", "\r\n", " \t \r\n"]) {
-        assert.equal(await askOnce(first, `REGISTER logs${behind}`), "OK");
-        assert.equal(await askOnce(first, `GET logs${behind}`), "EMPTY");
-        JSON.parse(await askOnce(first, `STATE logs${behind}`));
-        JSON.parse(await askOnce(first, `METRICS${behind}`));
+        assert.equal(await requestOnce(first, `REGISTER logs${behind}`), "OK");
+        assert.equal(await requestOnce(first, `GET logs${behind}`), "EMPTY");
+        JSON.parse(await requestOnce(first, `STATE logs${behind}`));
+        JSON.parse(await requestOnce(first, `METRICS${behind}`));
       }
     });
 
     await step(
-      "Wrong requests get an error, and the connection stays open",
+      "Invalid requests get an error, and the connection stays open",
       async () => {
         for (const port of running.clientPorts) {
           const client = await RawClient.connect(port);
@@ -110,8 +113,8 @@ Deno.test("The client protocol", async (t) => {
       },
     );
 
-    await step("Pipelined requests are answered in their order", async () => {
-      await askOnce(first, "REGISTER pipelined");
+    await step("Pipelined requests get their responses in order", async () => {
+      await requestOnce(first, "REGISTER pipelined");
       const client = await RawClient.connect(first);
       const requests: [string, RegExp][] = [];
       for (let i = 0; i < 300; i++) {
@@ -130,7 +133,7 @@ Deno.test("The client protocol", async (t) => {
     });
 
     await step("STATE is the same on every node, and counts sealed entries", async () => {
-      await askOnce(first, "REGISTER counted");
+      await requestOnce(first, "REGISTER counted");
       const total = 3 * SEGMENT_ENTRIES + 5;
       const client = await RawClient.connect(second);
       for (let i = 0; i < total; i++) assert.equal(await client.ask(`PUT counted ${i}`), "OK");
@@ -154,7 +157,7 @@ Deno.test("The client protocol", async (t) => {
 
     await step("METRICS has the keys that clients read, on every node", async () => {
       for (const [index, port] of running.clientPorts.entries()) {
-        const metrics = JSON.parse(await askOnce(port, "METRICS"));
+        const metrics = JSON.parse(await requestOnce(port, "METRICS"));
         assert.equal(metrics.id, index + 1);
         assert.ok(["Leader", "Follower", "Candidate", "Learner"].includes(metrics.state));
         for (const key of ["current_term", "current_leader", "last_log_index", "last_applied"]) {
@@ -183,5 +186,5 @@ interface TopicState {
 }
 
 async function askState(port: number, topic: string): Promise<TopicState> {
-  return JSON.parse(await askOnce(port, `STATE ${topic}`));
+  return JSON.parse(await requestOnce(port, `STATE ${topic}`));
 }

@@ -9,18 +9,18 @@ import { until } from "./load.ts";
 /** The proxies that tests use. */
 export type ProxyProgram = "nginx" | "haproxy";
 
-/** What to run. */
+/** Options of {@link withProxyProcess}. */
 export interface ProxyOptions {
   program: ProxyProgram;
-  /** What HAProxy's file has, or nginx's for one site. */
+  /** The content of HAProxy's configuration file, or of one nginx site. */
   settings: string;
-  /** Where it listens when it is ready. */
+  /** The port on which the proxy listens once it is ready. */
   port: number;
-  /** An empty folder for its files. */
+  /** An empty directory for the proxy's files. */
   folder: string;
 }
 
-/** Runs a proxy while `use` runs. */
+/** Runs a proxy for the duration of `use`. */
 export async function withProxyProcess(
   { folder, port, program, settings }: ProxyOptions,
   use: () => Promise<void>,
@@ -42,7 +42,7 @@ export async function withProxyProcess(
   }
 }
 
-/** What nginx has outside of a site's settings. It writes only into the folder. */
+/** Wraps a site in a complete nginx configuration, which writes only to `folder`. */
 function nginxFile(site: string, folder: string): string {
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) =>
     `${name}_temp_path ${folder}/${name};`

@@ -7,7 +7,7 @@ import { inFolder, skippable, whyNotInstalled } from "../helpers/world/mod.ts";
 import { until, withCluster } from "./mod.ts";
 import { type ProxyProgram, withProxyProcess } from "./proxy.ts";
 
-/** How a proxy names its clients to the node at this address. */
+/** Proxy configurations that pass the client's address to the node. */
 const WAYS: readonly {
   program: ProxyProgram;
   title: string;
@@ -41,7 +41,7 @@ function haproxyFile(mode: string, port: number, server: string): string {
 listen walrus\n  bind 127.0.0.1:${port}\n  server one ${server}\n`;
 }
 
-/** Logs in with the node's token, from this address of the machine. */
+/** Authenticates with the node's owner token, from the local address `from`. */
 function logIn({ from, isHttp, port, token }: {
   from: string;
   isHttp: boolean;
@@ -69,7 +69,7 @@ function logIn({ from, isHttp, port, token }: {
 
 Deno.test({
   ...skippable(
-    "A node sees the clients behind a trusted proxy",
+    "A node uses the client addresses that a trusted proxy passes",
     whyNotInstalled("nginx", "haproxy"),
   ),
   fn: () =>

@@ -1,6 +1,6 @@
 /**
- * Fifty workers take jobs over HTTP. They fail, die, hang and answer late, while nodes are killed or restarted in order.
- * `WALRUS_TEST_EFFORT=30` makes it ten minutes.
+ * Fifty workers acquire jobs over HTTP. They fail, crash, hang and acknowledge late, while nodes are killed or
+ * gracefully restarted. With `WALRUS_TEST_EFFORT=30` the test runs for ten minutes.
  *
  * @module
  */
@@ -8,8 +8,8 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { JobResults, Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
-import { type Hold, JobHistory } from "../checkers/jobs.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { type Delivery, JobHistory } from "../checkers/jobs.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { seedsFrom, withinTime } from "../helpers/world/mod.ts";
 import { pause, type RunningCluster, stateOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 
@@ -18,27 +18,27 @@ const PARTITIONS = ["mails", "mails/1", "mails/2"];
 const WORKERS = 50;
 const LEASE_MS = 3000;
 const TAKE = `POST ${PATH}/take?count=8&waitMs=1000` as const;
-/** An answer is late by this, so that small differences of the nodes' dates don't matter. */
+/** Margin by which a late acknowledgement misses its lease, so that small clock skew doesn't matter. */
 const LATE_MS = 500;
-/** Before each fault every partition gets so many jobs. One gets delayed ones, too: more than stay out of lists. */
+/** Jobs per partition before each fault. One partition also gets enough delayed jobs to require delay lists. */
 const FEED = { jobs: 80, delayed: 400, delayMsMax: 8000 };
-/** Every so many jobs, one fails each time, until its dead letter is sent back. */
+/** One in this many jobs fails on every delivery attempt until it is redriven. */
 const POISON_EVERY = 40;
-/** How many takes end between two faults, at least. */
+/** Minimum number of completed take requests between two faults. */
 const BETWEEN_FAULTS = 30;
-/** Every so many faults, one is a restart in order. That may give no job to a second worker. */
-const ORDERLY_EVERY = 4;
+/** One in this many faults is a graceful restart, which must not lease a job to a second worker. */
+const GRACEFUL_EVERY = 4;
 const DOWN_MS_MAX = 3000;
-/** A leader that stands still on a busy machine counts as dead, too. It says so when it goes on, at most so much later. */
-const STALLED = { line: "was not heard for too long", msMax: 10_000 };
-/** Rollovers happen all the time: segments are small, and a node that returns soon gets its share to lead. */
+/** A leader that stalls on a busy host also counts as failed. It logs this line when it resumes, within `msMax`. */
+const STALLED = { line: "other nodes considered this node down", msMax: 10_000 };
+/** Causes constant rollovers: segments are small, and a restarted node soon regains leadership. */
 const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: "1000",
   WALRUS_MONITOR_CHECK_MS: "500",
   WALRUS_BALANCE_AFTER_MS: "1000",
 };
 
-/** What a worker does with the jobs of a take, and how often in twenty times. */
+/** How a worker handles the jobs that it has acquired, with weights out of twenty. */
 const FATES = Object.entries({
   accepts: 12,
   isSlow: 2,
@@ -50,12 +50,12 @@ const FATES = Object.entries({
   .flatMap(([fate, times]) => Array<string>(times).fill(fate));
 
 const nowMs = () => performance.now();
-const isPoison = ({ job }: Hold) => Number(job) % POISON_EVERY === 0;
+const isPoison = ({ job }: Delivery) => Number(job) % POISON_EVERY === 0;
 
-/** The producer and the workers. */
+/** Runs the producer and the workers. */
 class Clients {
   readonly history = new JobHistory();
-  /** From now on workers accept all that they get. */
+  /** If true, workers accept every job. */
   isFixed = false;
   takes = 0;
   readonly #addresses: readonly string[];
@@ -68,7 +68,7 @@ class Clients {
     this.#working = Promise.all(Array.from({ length: WORKERS }, (_, index) => this.#work(index)));
   }
 
-  /** A job whose append has an unknown outcome may come, and needn't. */
+  /** Produces jobs. A job whose append has an unknown outcome may or may not be delivered. */
   async feed(client: WalrusClient, round: number): Promise<void> {
     for (const partition of PARTITIONS.keys()) {
       const length = FEED.jobs + (partition === round % PARTITIONS.length ? FEED.delayed : 0);
@@ -89,20 +89,20 @@ class Clients {
     const { signal } = this.#ending;
     const first = index % this.#addresses.length;
     const addresses = [...this.#addresses.slice(first), ...this.#addresses.slice(0, first)];
-    await using client = await WalrusClient.connect(addresses.join(), PATIENT);
+    await using client = await WalrusClient.connect(addresses.join(), LONG_TIMEOUT);
     while (!signal.aborted) {
-      const askedMs = nowMs();
-      const taken = await client.http<Jobs>(TAKE, undefined, { signal }).catch(() => pause(100));
-      if (!taken || taken.jobs.length === 0) continue;
-      const holds = taken.jobs.map(({ partition, receipt, value }) =>
-        this.history.taken({
+      const requestedMs = nowMs();
+      const acquired = await client.http<Jobs>(TAKE, undefined, { signal }).catch(() => pause(100));
+      if (!acquired || acquired.jobs.length === 0) continue;
+      const holds = acquired.jobs.map(({ partition, receipt, value }) =>
+        this.history.acquired({
           job: `${value}`,
           partition,
           receipt,
-          askedMs,
-          gotMs: nowMs(),
+          requestedMs,
+          receivedMs: nowMs(),
           dateMs: Date.now(),
-          untilMs: askedMs + LEASE_MS,
+          untilMs: requestedMs + LEASE_MS,
         })
       );
       await this.#handle(client, holds);
@@ -110,16 +110,16 @@ class Clients {
     }
   }
 
-  async #handle(client: WalrusClient, holds: readonly Hold[]): Promise<void> {
+  async #handle(client: WalrusClient, holds: readonly Delivery[]): Promise<void> {
     const say = async (action: string, some = holds, { isLate = false } = {}) => {
       if (some.length === 0) return;
-      const askedMs = nowMs(), receipts = some.map(({ receipt }) => receipt);
+      const requestedMs = nowMs(), receipts = some.map(({ receipt }) => receipt);
       const answer = await client.http<JobResults>(`POST ${PATH}/${action}`, { receipts })
         .catch(() => null);
       for (const [index, hold] of some.entries()) {
         const code = answer?.results[index]?.code ?? "unknown";
-        const times = { askedMs, respondedMs: nowMs(), leaseMs: LEASE_MS };
-        this.history.said(hold, { action, code, isLate, ...times });
+        const times = { requestedMs, respondedMs: nowMs(), leaseMs: LEASE_MS };
+        this.history.recordAcknowledgement(hold, { action, code, isLate, ...times });
       }
     };
     if (this.isFixed) return await say("accept");
@@ -147,7 +147,7 @@ class Clients {
   }
 }
 
-/** Kills a node, and notes which partitions have lost their leader by that. */
+/** Kills a node, and records which partitions lost their leader. */
 async function kill({ clientPorts, nodes }: RunningCluster, victim: number, history: JobHistory) {
   const states = async () => {
     const port = clientPorts[victim % nodes.length]!;
@@ -165,11 +165,11 @@ async function kill({ clientPorts, nodes }: RunningCluster, victim: number, hist
     const hasLed = Object.entries(leaders).some(([segment, leader]) =>
       leader === victim && Number(segment) >= before[partition]!.current_segment
     );
-    if (hasLed) history.leaderDied({ partition, fromMs, toMs });
+    if (hasLed) history.recordLeaderFailure({ partition, fromMs, toMs });
   }
 }
 
-/** Notes leaders that have stood still, until the result is disposed. */
+/** Records stalled leaders until the result is disposed. */
 function watchStalls({ logOf, nodes }: RunningCluster, history: JobHistory): Disposable {
   const read = nodes.map(() => 0);
   const timer = setInterval(() => {
@@ -179,7 +179,7 @@ function watchStalls({ logOf, nodes }: RunningCluster, history: JobHistory): Dis
       if (!lines.some((line) => line.includes(STALLED.line))) continue;
       history.count("leaders that stood still");
       for (const partition of PARTITIONS.keys()) {
-        history.leaderDied({ partition, fromMs: nowMs() - STALLED.msMax, toMs: nowMs() });
+        history.recordLeaderFailure({ partition, fromMs: nowMs() - STALLED.msMax, toMs: nowMs() });
       }
     }
   }, 100);
@@ -188,13 +188,13 @@ function watchStalls({ logOf, nodes }: RunningCluster, history: JobHistory): Dis
 
 async function injectFaults(running: RunningCluster, clients: Clients, client: WalrusClient) {
   const { history } = clients;
-  const budget = { what: "faults", atLeast: ORDERLY_EVERY, seconds: 20 };
+  const budget = { what: "faults", atLeast: GRACEFUL_EVERY, seconds: 20 };
   for (const round of withinTime(seedsFrom(1), budget)) {
     await clients.feed(client, round);
     const goal = clients.takes + BETWEEN_FAULTS;
     await until("workers go on", () => clients.takes >= goal);
     const victim = 1 + Math.floor(Math.random() * running.nodes.length);
-    const isGraceful = round % ORDERLY_EVERY === 0;
+    const isGraceful = round % GRACEFUL_EVERY === 0;
     history.count(isGraceful ? "restarts in order" : "kills");
     if (isGraceful) await running.nodes[victim - 1]!.stop({ timeoutMs: STOP_TIMEOUT_MS });
     else await kill(running, victim, history);
@@ -208,8 +208,8 @@ async function untilEmpty(client: WalrusClient): Promise<QueueDetails> {
   await until("no job waits", async () => {
     await pause(200);
     queue = await client.http<QueueDetails>(`GET ${PATH}`);
-    const { delayed, dying, taken, unavailablePartitions, waiting } = queue;
-    return waiting + taken + delayed + dying + unavailablePartitions === 0;
+    const { delayed, archiving, acquired, unavailablePartitions, waiting } = queue;
+    return waiting + acquired + delayed + archiving + unavailablePartitions === 0;
   });
   return queue!;
 }
@@ -224,9 +224,9 @@ async function deadLetters(client: WalrusClient): Promise<string[]> {
   return jobs;
 }
 
-Deno.test("Workers that die, hang and answer late finish each job, while nodes are killed", (t) =>
+Deno.test("Every job completes although workers crash, hang and acknowledge late, and nodes are killed", (t) =>
   withCluster(ENVIRONMENT, async (running) => {
-    await using client = await WalrusClient.connect(running.cluster.addresses, PATIENT);
+    await using client = await WalrusClient.connect(running.cluster.addresses, LONG_TIMEOUT);
     await client.register("mails", { partitions: PARTITIONS.length });
     const settings = {
       "share.delivery.count.limit": 3,
@@ -239,14 +239,14 @@ Deno.test("Workers that die, hang and answer late finish each job, while nodes a
     try {
       await injectFaults(running, clients, client);
       const { deadLetters: counted, lost } = await untilEmpty(client);
-      await t.step("Each job was accepted, or has a dead letter", async () => {
+      await t.step("Each job was accepted or dead-lettered", async () => {
         const letters = await deadLetters(client);
         history.count("dead letters", letters.length);
         assert.deepEqual(history.unfinished(new Set(letters)).slice(0, 10), []);
         assert.deepEqual({ counted, lost }, { counted: new Set(letters).size, lost: 0 });
       });
       clients.isFixed = true;
-      history.sendsBack(nowMs());
+      history.recordRedrive(nowMs());
       await until("all dead letters are sent back", async () => {
         await client.http(`POST ${PATH}/redrive`);
         return (await untilEmpty(client)).deadLetters === 0;
@@ -254,7 +254,7 @@ Deno.test("Workers that die, hang and answer late finish each job, while nodes a
     } finally {
       await clients.stop();
     }
-    await t.step("Each job was accepted in the end", () => {
+    await t.step("Each job was eventually accepted", () => {
       assert.deepEqual(history.unfinished(null).slice(0, 10), []);
     });
     const failures = history.check();

@@ -1,5 +1,5 @@
 /**
- * The TypeScript client's workers, on real nodes.
+ * Tests the TypeScript client's queue workers on real nodes.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import type {
   QueueDetails,
   RedriveResult,
 } from "../../server/protocols/http/api.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { pause, until, withCluster } from "./mod.ts";
 
 const PATH = "/v1/topics/mails/queues/senders";
@@ -21,9 +21,9 @@ const JOBS_PER_KILL = 100;
 
 const textOf = ({ value }: Job) => new TextDecoder().decode(value!);
 const connect = (ports: readonly number[]) =>
-  WalrusClient.connect(ports.map((port) => `127.0.0.1:${port}`).join(), PATIENT);
+  WalrusClient.connect(ports.map((port) => `127.0.0.1:${port}`).join(), LONG_TIMEOUT);
 
-Deno.test("client.queue() accepts, extends, and releases what has failed", async () => {
+Deno.test("client.queue() accepts jobs, renews leases, and releases failed jobs", async () => {
   await withCluster({}, async ({ clientPorts }) => {
     await using client = await connect(clientPorts);
     await client.register("mails");
@@ -45,16 +45,16 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
     assert.deepEqual(seen, ["long 1", "bad 1", "bad 2"]);
     const numbers = () => client.http<QueueDetails>(`GET ${PATH}`);
     await until("it has its dead letter", async () => (await numbers()).deadLetters === 1);
-    const { dead, retried, taken, waiting } = await numbers();
-    assert.deepEqual({ dead, retried, taken, waiting }, {
+    const { dead, retried, acquired, waiting } = await numbers();
+    assert.deepEqual({ dead, retried, acquired, waiting }, {
       dead: 1,
       retried: 1,
-      taken: 0,
+      acquired: 0,
       waiting: 0,
     });
     await client.produce("mails", ["one more"]);
     const [{ receipt }] = (await client.http<Jobs>(`POST ${PATH}/take`)).jobs as [Jobs["jobs"][0]];
-    await assert.rejects(client.http(`POST ${PATH}/take`, { waitMs: 5 }), /take has no body/);
+    await assert.rejects(client.http(`POST ${PATH}/take`, { waitMs: 5 }), /take accepts no body/);
     await assert.rejects(client.http(`POST ${PATH}/take?count=1001`), /count.*1,?000/);
     const receipts = Array(1001).fill(receipt);
     await assert.rejects(client.http(`POST ${PATH}/accept`, { receipts }), /at most 1000 receipts/);
@@ -62,7 +62,7 @@ Deno.test("client.queue() accepts, extends, and releases what has failed", async
   }, { nodes: 1 });
 });
 
-Deno.test("client.queue().each() finishes each job, while nodes are killed", async () => {
+Deno.test("client.queue().each() completes every job while nodes are killed", async () => {
   await withCluster({}, async ({ clientPorts, nodes, restart }) => {
     await using client = await connect(clientPorts);
     await client.register("mails", { partitions: 3 });
@@ -97,9 +97,10 @@ Deno.test("client.queue().each() finishes each job, while nodes are killed", asy
     }
     await until("all jobs are finished", async () => {
       await client.http<RedriveResult>(`POST ${PATH}/redrive`);
-      const { deadLetters, delayed, dying, taken, unavailablePartitions, waiting } = await client
-        .http<QueueDetails>(`GET ${PATH}`);
-      return waiting + taken + delayed + dying + deadLetters + unavailablePartitions === 0;
+      const { deadLetters, delayed, archiving, acquired, unavailablePartitions, waiting } =
+        await client
+          .http<QueueDetails>(`GET ${PATH}`);
+      return waiting + acquired + delayed + archiving + deadLetters + unavailablePartitions === 0;
     });
     ending.abort();
     await working;
@@ -132,7 +133,7 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
   }, { nodes: 1 });
 });
 
-Deno.test("One worker holds a job while 100,000 others are finished", async () => {
+Deno.test("One worker holds a lease while 100,000 other jobs are acknowledged", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "30000" }, async ({ clientPorts }) => {
     await using client = await connect(clientPorts);
     await client.register("mails");
@@ -144,9 +145,9 @@ Deno.test("One worker holds a job while 100,000 others are finished", async () =
       return results.filter(({ code }) => code === "done").length;
     };
     const stateNow = async () => {
-      const { start, taken, waiting } = (await client.http<QueueDetails>(`GET ${PATH}`))
+      const { start, acquired, waiting } = (await client.http<QueueDetails>(`GET ${PATH}`))
         .partitions[0]!;
-      return { start, taken, waiting };
+      return { start, acquired, waiting };
     };
     await client.produce("mails", ["long"]);
     const long = await take(1);
@@ -154,8 +155,8 @@ Deno.test("One worker holds a job while 100,000 others are finished", async () =
       await client.produce("mails", Array(1000).fill("short"));
       assert.equal(await accept(await take(1000)), 1000);
     }
-    assert.deepEqual(await stateNow(), { start: 0, taken: 1, waiting: 0 });
+    assert.deepEqual(await stateNow(), { start: 0, acquired: 1, waiting: 0 });
     assert.equal(await accept(long), 1);
-    assert.deepEqual(await stateNow(), { start: 100_001, taken: 0, waiting: 0 });
+    assert.deepEqual(await stateNow(), { start: 100_001, acquired: 0, waiting: 0 });
   }, { nodes: 1 });
 });

@@ -1,5 +1,5 @@
 /**
- * `walrus serve` with a bucket that is swept every few seconds instead of daily. No setting does that.
+ * `walrus serve` with bucket garbage collection every few seconds instead of daily. The interval has no setting.
  *
  * @module
  */

@@ -1,21 +1,21 @@
 /**
- * A client that is written only from the protocol's description (spec/PROTOCOL.md). It shares no code with `client/`
- * and `server/`, so that tests find mistakes that both have in common.
+ * A text protocol client that is written only from the protocol reference. It shares no code with `client/` or
+ * `server/`, so that tests detect bugs that both have in common.
  *
  * @module
  */
 
-/** Some test machines are eight times slower than others, and busy. */
+/** Generous, because some test hosts are busy and eight times slower than others. */
 const RESPONSE_TIMEOUT_MS = 120_000;
 const LENGTH_BYTES = 4;
-/** The minimal space for one read. */
+/** Minimum free buffer capacity for one read. */
 const READ_BYTES = 16 * 1024;
 
-/** One connection. */
+/** A text protocol connection. */
 export class RawClient {
   readonly #conn: Deno.TcpConn;
   #buffer = new Uint8Array(0);
-  /** The received bytes that were not returned yet are from `#start` to `#end`. */
+  /** The received bytes that are not consumed yet range from `#start` to `#end`. */
   #start = 0;
   #end = 0;
 
@@ -27,7 +27,7 @@ export class RawClient {
     return new RawClient(await Deno.connect({ hostname: "127.0.0.1", port }));
   }
 
-  /** Sends bytes without a frame. */
+  /** Sends raw bytes without framing. */
   async sendBytes(bytes: Uint8Array): Promise<void> {
     let rest = bytes;
     while (rest.length > 0) rest = rest.subarray(await this.#conn.write(rest));
@@ -38,7 +38,7 @@ export class RawClient {
     return this.sendBytes(frame(request));
   }
 
-  /** The next response as bytes. `null`: the connection has ended. @throws {Error} after the timeout. */
+  /** Returns the next response as bytes, or `null` if the connection has closed. @throws {Error} on a timeout. */
   async receiveBytes(timeoutMs: number = RESPONSE_TIMEOUT_MS): Promise<Uint8Array | null> {
     const head = await this.#take(LENGTH_BYTES, timeoutMs);
     if (head === null) return null;
@@ -46,7 +46,7 @@ export class RawClient {
     return await this.#take(length, timeoutMs);
   }
 
-  /** The next response as text. "(closed)": the connection has ended. */
+  /** Returns the next response as a string, or "(closed)" if the connection has closed. */
   async receive(timeoutMs?: number): Promise<string> {
     const bytes = await this.receiveBytes(timeoutMs);
     return bytes === null ? "(closed)" : new TextDecoder().decode(bytes);
@@ -62,7 +62,7 @@ export class RawClient {
     try {
       this.#conn.close();
     } catch {
-      // Closed by the other side.
+      // Already closed by the peer.
     }
   }
 
@@ -78,7 +78,7 @@ export class RawClient {
     return this.#buffer.slice(this.#start - count, this.#start);
   }
 
-  /** Makes space for the next read. Doubles the buffer each time, since a response can have 16 MiB. */
+  /** Ensures capacity for the next read. The buffer grows by doubling, because a response can have 16 MiB. */
   #freeCapacity(): void {
     if (this.#buffer.length - this.#end >= READ_BYTES) return;
     const held = this.#buffer.subarray(this.#start, this.#end);
@@ -119,7 +119,7 @@ export function frame(content: string | Uint8Array): Uint8Array {
 }
 
 /** Sends one request on a new connection, and returns the response. */
-export async function askOnce(port: number, request: string | Uint8Array): Promise<string> {
+export async function requestOnce(port: number, request: string | Uint8Array): Promise<string> {
   const client = await RawClient.connect(port);
   try {
     return await client.ask(request);
@@ -128,22 +128,22 @@ export async function askOnce(port: number, request: string | Uint8Array): Promi
   }
 }
 
-/** Requests in flight while draining. */
+/** Number of requests in flight while draining. */
 const DRAIN_DEPTH = 64;
-/** How long errors are retried. */
+/** Maximum time to retry after errors. */
 const ERRORS_TIMEOUT_MS = 30_000;
 const RETRY_PAUSE_MS = 100;
 
 /**
- * Consumes everything from the topic's shared cursor to its end, through the nodes in turn. Errors are retried for a
- * while, since a node may not know the leader yet.
+ * Consumes a topic from its shared cursor to the end, round-robin across the nodes. Errors are retried for a limited
+ * time, because a node may not have a leader yet.
  *
- * @param onDoubt Called if an answer was lost. The messages that it took are in the topic, but not in the result.
+ * @param onLostResponse Called if a response was lost. The messages that it consumed are missing from the result.
  */
 export async function drainTopic(
   topic: string,
   ports: readonly number[],
-  onDoubt: () => void = () => {},
+  onLostResponse: () => void = () => {},
 ): Promise<string[]> {
   const clients = await Promise.all(ports.map((port) => RawClient.connect(port)));
   const read: string[] = [];
@@ -158,7 +158,7 @@ export async function drainTopic(
         if (answer.startsWith("OK ")) read.push(answer.slice(3));
         else if (answer === "EMPTY") isEmpty = true;
         else if (answer.startsWith("ERR ")) {
-          if (answer.startsWith("ERR outcome unknown")) onDoubt();
+          if (answer.startsWith("ERR outcome unknown")) onLostResponse();
           errorsSinceMs ??= Date.now();
           if (Date.now() - errorsSinceMs > ERRORS_TIMEOUT_MS) throw new Error(answer);
           await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));

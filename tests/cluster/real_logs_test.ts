@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { RawClient, registerTopics, withCluster } from "./mod.ts";
 
-/** Real log files, if they are beside the repository. Otherwise the test uses source files. */
+/** A directory of real log files next to the repository. If it is missing, the test uses source files. */
 const LOGS = new URL("../../../shared/data/loghub/", import.meta.url);
 const SOURCES = new URL("../../server/", import.meta.url);
-/** Requests in flight. */
+/** Number of requests in flight. */
 const DEPTH = 256;
 const LINE_FEED = 0x0a;
 
@@ -14,7 +14,7 @@ interface LinesOfFile {
   lines: Uint8Array[];
 }
 
-/** The lines of a file as bytes. */
+/** Splits a file's bytes into lines. */
 function linesOf(bytes: Uint8Array): Uint8Array[] {
   const lines: Uint8Array[] = [];
   for (let start = 0; start < bytes.length;) {
@@ -45,7 +45,7 @@ function findFiles(): LinesOfFile[] {
   return readFiles(SOURCES, ".ts");
 }
 
-/** Encodes a `PUT` with any bytes as payload. */
+/** Encodes a `PUT` with a binary payload. */
 function putRequest(topic: string, payload: Uint8Array): Uint8Array {
   const head = new TextEncoder().encode(`PUT ${topic} `);
   const request = new Uint8Array(head.length + payload.length);
@@ -64,7 +64,7 @@ async function write(port: number, file: LinesOfFile): Promise<void> {
   client.close();
 }
 
-/** Consumes the topic to its end, and compares every byte. */
+/** Consumes the topic to the end, and compares it with the file byte for byte. */
 async function compare(port: number, file: LinesOfFile): Promise<void> {
   const client = await RawClient.connect(port);
   const ok = new TextEncoder().encode("OK ");

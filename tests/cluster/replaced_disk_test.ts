@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import {
-  assertAllThere,
+  assertNothingLost,
   exitCodeOf,
   joinCluster,
   loadTopics,
@@ -15,7 +15,7 @@ import {
 const ACKNOWLEDGED = 300;
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300", WALRUS_MONITOR_CHECK_MS: "500" };
 
-Deno.test("The first node with an emptied disk creates no second cluster", async () => {
+Deno.test("The bootstrap node doesn't create a second cluster after its disk is wiped", async () => {
   await withCluster({}, async (running) => {
     const first = running.nodes[0]!;
     await first.kill();
@@ -27,7 +27,7 @@ Deno.test("The first node with an emptied disk creates no second cluster", async
   });
 });
 
-Deno.test("A node with an emptied disk is refused, and holds everything after it was removed and joined again", async () => {
+Deno.test("A node with a wiped disk is rejected, and catches up after it is removed and rejoins", async () => {
   await withCluster(ENVIRONMENT, async (running) => {
     const [port] = running.clientPorts as [number];
     const third = running.nodes[2]!;
@@ -41,12 +41,12 @@ Deno.test("A node with an emptied disk is refused, and holds everything after it
     assert.equal(await exitCodeOf(third), 1);
     assert.match(
       running.logOf(3).at(-1)!,
-      /node id 3 belongs to another data directory .*walrus cli remove-node 3/,
+      /node id 3 is registered with a different data directory .*walrus cli remove-node 3/,
     );
 
     await untilAcknowledged(history, ACKNOWLEDGED);
     await removeNode(3, port);
-    // The old disk is back, but its node was removed.
+    // Restore the old disk, whose node has been removed.
     await Deno.remove(dataDir, { recursive: true });
     await Deno.rename(`${dataDir}-old`, dataDir);
     const linesBefore = running.logOf(3).length;
@@ -66,6 +66,6 @@ Deno.test("A node with an emptied disk is refused, and holds everything after it
       return Object.values(replicas).every((nodes) => nodes.length === 3) &&
         Object.values(segments).every((segment) => !segment.under_replicated);
     });
-    await assertAllThere(running.clientPorts, history, ["kept"]);
+    await assertNothingLost(running.clientPorts, history, ["kept"]);
   });
 });

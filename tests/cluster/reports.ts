@@ -1,11 +1,11 @@
 /**
- * The nodes' reports, as far as tests use them.
+ * Queries the status reports and metrics of nodes. The types have only the fields that tests use.
  *
  * @module
  */
 
 import type { MetricValues, Node, NodePage } from "../../server/protocols/http/api.ts";
-import { askOnce } from "./raw_client.ts";
+import { requestOnce } from "./raw_client.ts";
 
 /** A response to `METRICS`. */
 export interface MetricsResponse {
@@ -29,18 +29,18 @@ export interface StateResponse {
   segments: Record<string, { state: string; under_replicated: boolean; may_have_lost: boolean }>;
 }
 
-/** Asks a node for `METRICS`. @throws if the response is no JSON. */
+/** Sends `METRICS` to a node. @throws if the response is not JSON. */
 export async function metricsOf(port: number): Promise<MetricsResponse> {
-  return JSON.parse(await askOnce(port, "METRICS"));
+  return JSON.parse(await requestOnce(port, "METRICS"));
 }
 
-/** Asks a node for the `STATE` of a topic. @throws if the response is no JSON. */
+/** Sends `STATE` for a topic to a node. @throws if the response is not JSON. */
 export async function stateOf(port: number, topic: string): Promise<StateResponse> {
-  return JSON.parse(await askOnce(port, `STATE ${topic}`));
+  return JSON.parse(await requestOnce(port, `STATE ${topic}`));
 }
 
-/** Sends a request of the HTTP API, such as `DELETE /v1/nodes/3`. @throws {Error} with the node's reason. */
-export async function askHttp<T>(port: number, request: string): Promise<T> {
+/** Sends an HTTP API request, such as `DELETE /v1/nodes/3`. @throws {Error} with the node's error message. */
+export async function requestHttp<T>(port: number, request: string): Promise<T> {
   const [method, path] = request.split(" ") as [string, string];
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });
   const text = await response.text();
@@ -48,25 +48,25 @@ export async function askHttp<T>(port: number, request: string): Promise<T> {
   return (text === "" ? undefined : JSON.parse(text)) as T;
 }
 
-/** Asks a node for all nodes. */
+/** Lists the cluster's nodes. */
 export async function nodesOf(port: number): Promise<readonly Node[]> {
-  return (await askHttp<NodePage>(port, "GET /v1/nodes")).nodes;
+  return (await requestHttp<NodePage>(port, "GET /v1/nodes")).nodes;
 }
 
-/** Asks a node for a metric. Returns the values of its samples that have these labels. */
+/** Scrapes a metric from a node. Returns the values of the samples that have these labels. */
 export async function samplesOf(
   port: number,
   name: string,
   labels: Readonly<Record<string, string>> = {},
 ): Promise<number[]> {
-  const found = (await askHttp<MetricValues>(port, "GET /v1/metrics"))[name] ?? [];
+  const found = (await requestHttp<MetricValues>(port, "GET /v1/metrics"))[name] ?? [];
   if (typeof found === "number") return [found];
   return found.filter((sample) =>
     Object.entries(labels).every(([key, text]) => sample[key] === text)
   ).map(({ value }) => value);
 }
 
-/** Asks a node for a metric with one sample. @throws if it has none. */
+/** Scrapes a metric that has one sample. @throws if it has none. */
 export async function valueOf(...args: Parameters<typeof samplesOf>): Promise<number> {
   const [value] = await samplesOf(...args);
   if (value === undefined) throw new Error(`the node has no sample of ${args[1]}`);

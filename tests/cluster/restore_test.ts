@@ -1,6 +1,7 @@
 /**
- * Three nodes under load lose all disks, and one command brings them back. The backup runs each second. With
- * `WALRUS_TEST_EFFORT` of 10 or more it runs each minute, as by default, and the test asserts the two minutes.
+ * Three nodes under load lose all their disks, and one command restores them. The backup runs every second. If
+ * `WALRUS_TEST_EFFORT` is 10 or more, it runs at the default interval of one minute, and the test asserts a recovery
+ * point objective of two minutes.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import type { ObjectStore } from "../../world/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { S3Store } from "../../world/real/s3/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { usersBy } from "../helpers/users.ts";
 import {
   inFolder,
@@ -48,7 +49,7 @@ const ENVIRONMENT = {
 
 const textOf = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes);
 
-/** All of it follows from its place. Some are long enough for an object of their own. */
+/** Derives a message from its partition and offset. Some are large enough to need their own object. */
 function messageAt(partition: string, offset: number): NewMessage {
   const value = `${partition} ${offset} `.repeat(offset % 500 === 7 ? 100_000 : 1 + offset % 9);
   const headers = [{ name: "trace", value: `${offset}` }];
@@ -74,9 +75,9 @@ async function readAll(client: WalrusClient, partition: string): Promise<Message
   }
 }
 
-/** Writes each partition with one batch in flight, and moves a cursor behind it. */
+/** Writes to each partition with one batch in flight, and commits an offset after it. */
 class Load {
-  /** When each batch was acknowledged, and the offset behind it. */
+  /** By partition: the acknowledgement time and end offset of each batch. */
   readonly ends = new Map(PARTITIONS.map((name) => [name, [{ atMs: 0, end: 0 }]]));
   readonly #done: Promise<unknown>;
   #isStopped = false;
@@ -93,7 +94,7 @@ class Load {
     }));
   }
 
-  /** What was acknowledged at this time. */
+  /** Returns the end offset that was acknowledged at time `ms`. */
   endAt(partition: string, ms: number): number {
     return this.ends.get(partition)!.findLast(({ atMs }) => atMs <= ms)!.end;
   }
@@ -107,10 +108,10 @@ class Load {
 
 function connect({ nodes: [first] }: RunningCluster, options = {}): Promise<WalrusClient> {
   const password = readOwnerToken(first!.options.dataDir);
-  return WalrusClient.connect(first!.clientAddress, { ...PATIENT, password, ...options });
+  return WalrusClient.connect(first!.clientAddress, { ...LONG_TIMEOUT, password, ...options });
 }
 
-/** Topics of other kinds, and all that isn't a message. */
+/** Creates other kinds of topics, and all state other than messages. */
 async function prepare(client: WalrusClient, running: RunningCluster): Promise<void> {
   await client.register("orders", { partitions: 3 });
   await client.register("logs", { settings: { "retention.ms": 86_400_000 } });
@@ -144,7 +145,7 @@ async function loseAndRestore(
     const backup = await Backup.open({ store, clock: new RealClock(), crc32c });
     return await readRestorePoint(backup, backup.restorePoints.at(-1)!.name);
   };
-  /** Waits for a complete restore point that has begun after this call, and returns its time. */
+  /** Waits for a complete restore point that started after this call, and returns its time. */
   const nextRestorePoint = async () => {
     const afterMs = Date.now();
     let foundMs = 0;
@@ -163,14 +164,14 @@ async function loseAndRestore(
     const load = new Load(old);
     let lostMs = 0, beforeMistake: string[] = [];
     try {
-      // On a busy machine, a restore point can begin before the first acknowledgement.
+      // On a busy host, a restore point can start before the first acknowledgement.
       await until(
         "each partition has messages",
         () => PARTITIONS.every((name) => load.endAt(name, Date.now()) > 10),
       );
-      await step("--topic --as brings a deleted topic back into the running cluster", async () => {
+      await step("--topic --as restores a deleted topic into the running cluster", async () => {
         beforeMistake = ["--at", new Date(await nextRestorePoint()).toISOString()];
-        // S3 tells whole seconds, so a moment may bear a time that is yet to come.
+        // S3 timestamps have a resolution of one second, so a restore point's time may be slightly in the future.
         await pause(1000);
         await old.http("DELETE /v1/topics/mistake");
         await nextRestorePoint();
@@ -206,14 +207,14 @@ async function loseAndRestore(
       await load.stop(old).catch(() => {});
     }
 
-    await step("the bucket's thread has read the logs, unless one was just deleted", () => {
+    await step("the backup worker has read the logs, unless one was just deleted", () => {
       const lines = running.nodes.flatMap(({ options }) => running.logOf(options.nodeId));
       const repeated = lines.filter((line) => /retrying an upload through/.test(line));
       return Promise.resolve(assert.ok(repeated.length < 3, repeated.join("\n")));
     });
     await step("dump, verify and --dry-run read the backup without a cluster", async () => {
       assert.equal((await run("dump", "payments")).out, "committed\nbehind an open one\n");
-      assert.match((await run("verify")).out, /All good/);
+      assert.match((await run("verify")).out, /No problems found/);
       assert.match((await run("restore", "--dry-run")).out, /^orders +3 +[\d,]+ +\S+ .B$/m);
     });
     const { startMs, timeMs } = await newest();
@@ -225,7 +226,7 @@ async function loseAndRestore(
     await running.restart();
     await using client = await connect(running);
 
-    await step(`Messages are back as of ${lostMs - startMs} ms before the loss`, async () => {
+    await step(`Messages are restored as of ${lostMs - startMs} ms before the loss`, async () => {
       for (const name of PARTITIONS) {
         const partition = name === "orders" ? "orders/0" : name;
         const messages = await readAll(client, partition), { length } = messages;
@@ -241,25 +242,28 @@ async function loseAndRestore(
         assert.equal((await client.produce(partition, ["next"])).offset, length);
       }
     });
-    await step("So are settings, queues, the shared cursor, transactions and users", async () => {
-      const logs = await client.http<{ retention: { ms: number } }>("GET /v1/topics/logs");
-      assert.equal(logs.retention.ms, 86_400_000);
-      assert.equal(textOf(await client.get("mails")), "taken");
-      const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
-      assert.equal(textOf((await jobs.next()).value!.value), "taken");
-      await jobs.return!();
-      await client.transaction((transaction) => transaction.put("payments", "new"));
-      await until("the open transaction is aborted", async () => {
-        const values = (await readAll(client, "payments")).map(({ value }) => textOf(value));
-        assert.deepEqual(values, ["committed", "behind an open one", "new"]);
-        return true;
-      });
-      await assert.rejects(client.offsets("mistake"), /unknown topic/);
-      await using alice = await connect(running, { user: "alice", password: "sesame" });
-      assertIsAt("logs", (await alice.fetch("logs", 0)).messages[0]!);
-      await assert.rejects(alice.put("logs", "x"), /alice may not/);
-    });
-    await step("The new cluster has all replicas, and a backup of its own", async () => {
+    await step(
+      "Settings, queues, the shared cursor, transactions and users are restored",
+      async () => {
+        const logs = await client.http<{ retention: { ms: number } }>("GET /v1/topics/logs");
+        assert.equal(logs.retention.ms, 86_400_000);
+        assert.equal(textOf(await client.get("mails")), "taken");
+        const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
+        assert.equal(textOf((await jobs.next()).value!.value), "taken");
+        await jobs.return!();
+        await client.transaction((transaction) => transaction.put("payments", "new"));
+        await until("the open transaction is aborted", async () => {
+          const values = (await readAll(client, "payments")).map(({ value }) => textOf(value));
+          assert.deepEqual(values, ["committed", "behind an open one", "new"]);
+          return true;
+        });
+        await assert.rejects(client.offsets("mistake"), /unknown topic/);
+        await using alice = await connect(running, { user: "alice", password: "sesame" });
+        assertIsAt("logs", (await alice.fetch("logs", 0)).messages[0]!);
+        await assert.rejects(alice.put("logs", "x"), /alice is not authorized/);
+      },
+    );
+    await step("The new cluster is fully replicated, and has its own backup", async () => {
       const { clientAddress, options: { dataDir } } = running.nodes[0]!;
       const asked = ["cli", "--addr", clientAddress, "--data-dir", dataDir];
       const check = await walrus([...asked, "check", "--within", "120"]);
@@ -276,7 +280,7 @@ async function loseAndRestore(
   });
 }
 
-Deno.test("A cluster that has lost all disks comes back from a directory", (t) =>
+Deno.test("A cluster that has lost all disks is restored from a backup directory", (t) =>
   inFolder((folder) => loseAndRestore(t, new DirectoryStore(folder))));
 
 Deno.test({

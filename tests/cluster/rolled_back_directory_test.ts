@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { LocalNode } from "../../tools/local/local_node.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
-  assertAllThere,
+  assertNothingLost,
   exitCodeOf,
   type History,
   joinCluster,
@@ -23,15 +23,15 @@ import {
 } from "./mod.ts";
 
 const ACKNOWLEDGED = 300;
-/** After this time the other nodes know a node's newest rollback counter. */
+/** Time after which the peers have received a node's newest rollback counter. */
 const MARKED_AFTER_MS = 3000;
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "50", WALRUS_MONITOR_CHECK_MS: "500" };
 const TOPIC = "kept";
 
 const copyDirectory = (from: string, to: string) => mustRun("cp", "-a", from, to);
 
-/** Copies the data directory of a running node at one moment, like a snapshot of the volume. */
-async function copyAtOnce(node: LocalNode): Promise<void> {
+/** Copies the data directory of a running node atomically, like a volume snapshot. */
+async function snapshotDataDirectory(node: LocalNode): Promise<void> {
   const { dataDir } = node.options;
   node.signal("SIGSTOP");
   await copyDirectory(dataDir, `${dataDir}-copy`);
@@ -43,14 +43,14 @@ async function putBack(copy: string, dataDir: string): Promise<void> {
   await copyDirectory(copy, dataDir);
 }
 
-/** A node that is not the Raft leader, so that the leader stays and remembers the node's state. */
+/** Returns a Raft follower. Stopping it leaves the leader in place, along with its record of the follower's state. */
 async function followerOf({ nodes, clientPorts }: RunningCluster): Promise<LocalNode> {
   const { current_leader: leader } = await metricsOf(clientPorts[0]!);
   return nodes.find(({ options }) => options.nodeId !== leader && options.nodeId !== 1)!;
 }
 
-/** Checks that the node ends with a clear message at each start, and that the others work without it. */
-async function assertRefused(
+/** Checks that the node exits with a clear error at every start, and that the other nodes stay available. */
+async function assertRejected(
   running: RunningCluster,
   { node, why, history }: { node: LocalNode; why: RegExp; history: History },
 ): Promise<void> {
@@ -65,15 +65,15 @@ async function assertRefused(
   await untilAcknowledged(history, ACKNOWLEDGED);
 }
 
-/** Removes the node and lets it join with a new directory, as its message says. */
+/** Removes the node and rejoins it with a new data directory, as its error message advises. */
 async function replace(node: LocalNode, port: number): Promise<void> {
   await removeNode(node.options.nodeId, port);
   await Deno.remove(node.options.dataDir, { recursive: true });
   await joinCluster(node, port);
 }
 
-/** Ends the load, and checks that nothing is lost and that everything has all its replicas. */
-async function assertWhole(
+/** Stops the load, and checks that nothing is lost and that all segments are fully replicated. */
+async function assertIntact(
   { clientPorts }: RunningCluster,
   { history, load }: { history: History; load: Load },
 ): Promise<void> {
@@ -83,11 +83,11 @@ async function assertWhole(
     const { segments } = await stateOf(clientPorts[0]!, TOPIC);
     return Object.values(segments).every((segment) => !segment.under_replicated);
   });
-  await assertAllThere(clientPorts, history, [TOPIC]);
+  await assertNothingLost(clientPorts, history, [TOPIC]);
 }
 
 testThatNeeds("cp")(
-  "A node with an older copy of its data directory is refused, and holds everything after it was removed and joined again",
+  "A node with a rolled-back data directory is rejected, and catches up after it is removed and rejoins",
   async () => {
     await withCluster(ENVIRONMENT, async (running) => {
       const [first, second, third] = running.nodes as [LocalNode, LocalNode, LocalNode];
@@ -100,7 +100,7 @@ testThatNeeds("cp")(
       await running.restart();
       await untilAcknowledged(history, ACKNOWLEDGED);
       await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
-      // Restarts the others, so that only metadata knows what the node has written.
+      // Restarts the other nodes, so that only the metadata records the node's writes.
       for (const node of [first, second]) {
         await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
         node.start();
@@ -108,15 +108,15 @@ testThatNeeds("cp")(
         await untilAcknowledged(history, ACKNOWLEDGED);
       }
       await putBack(`${dataDir}-copy`, dataDir);
-      await assertRefused(running, { node: third, why: /node 3 was rolled back/, history });
+      await assertRejected(running, { node: third, why: /node 3 was rolled back/, history });
       await replace(third, port);
-      await assertWhole(running, { history, load });
+      await assertIntact(running, { history, load });
     });
   },
 );
 
 testThatNeeds("cp")(
-  "A node is refused at every start with a copy that was made while it ran",
+  "A node is rejected at every start from a snapshot that was taken while it was running",
   async () => {
     await withCluster(ENVIRONMENT, async (running) => {
       const node = await followerOf(running);
@@ -124,23 +124,23 @@ testThatNeeds("cp")(
       const { dataDir } = node.options;
       const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
       await untilAcknowledged(history, ACKNOWLEDGED);
-      await copyAtOnce(node);
+      await snapshotDataDirectory(node);
       await untilAcknowledged(history, 4 * ACKNOWLEDGED);
       await node.kill();
       await putBack(`${dataDir}-copy`, dataDir);
-      // Either the other nodes' rollback counters or the Raft leader reveal it, whichever answers first.
+      // The peers' rollback counters or the Raft leader detect the rollback, whichever responds first.
       const why = /was rolled back|directory was rolled back: .* ends at/;
-      await assertRefused(running, { node, why, history });
+      await assertRejected(running, { node, why, history });
       await replace(node, port);
-      await assertWhole(running, { history, load });
+      await assertIntact(running, { history, load });
     });
   },
 );
 
 testThatNeeds("cp")(
-  "A node is refused with an older copy that lacks only messages, also after the others have restarted",
+  "A rollback that loses only messages is detected, even after the other nodes have restarted",
   async () => {
-    // No segment is ever full, so only messages are written.
+    // No segment fills up, so the load changes no metadata.
     await withCluster({}, async (running) => {
       const node = await followerOf(running);
       const [port] = running.clientPorts as [number];
@@ -149,7 +149,7 @@ testThatNeeds("cp")(
       const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
       await untilAcknowledged(history, ACKNOWLEDGED);
       const { last_log_index: lastIndex } = await metricsOf(port);
-      await copyAtOnce(node);
+      await snapshotDataDirectory(node);
       await untilAcknowledged(history, 4 * ACKNOWLEDGED);
       await pause(MARKED_AFTER_MS);
       assert.equal((await metricsOf(port)).last_log_index, lastIndex, "metadata has not changed");
@@ -160,28 +160,28 @@ testThatNeeds("cp")(
         why: /was rolled back: the cluster has seen writes/,
         history,
       };
-      await assertRefused(running, refused);
+      await assertRejected(running, refused);
       for (const other of others) {
         await other.kill();
         other.start();
         await other.ready({ timeoutMs: READY_TIMEOUT_MS });
       }
-      await assertRefused(running, refused);
+      await assertRejected(running, refused);
       await replace(node, port);
-      await assertWhole(running, { history, load });
+      await assertIntact(running, { history, load });
     });
   },
 );
 
 testThatNeeds("cp")(
-  "A copy of a data directory that is started while the original runs ends, and doesn't affect the original",
+  "A clone of a running node's data directory exits at startup, and doesn't affect the original",
   async () => {
     await withCluster(ENVIRONMENT, async (running) => {
       const original = await followerOf(running);
       const { nodeId, dataDir } = original.options;
       const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
       await untilAcknowledged(history, ACKNOWLEDGED);
-      await copyAtOnce(original);
+      await snapshotDataDirectory(original);
       await untilAcknowledged(history, 2 * ACKNOWLEDGED);
       await withExtraNode(
         running,
@@ -202,7 +202,7 @@ testThatNeeds("cp")(
       await running.restart();
       await original.stop({ timeoutMs: STOP_TIMEOUT_MS });
       await running.restart();
-      await assertWhole(running, { history, load });
+      await assertIntact(running, { history, load });
     });
   },
 );

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import { METADATA_FORMAT } from "../../server/metadata/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 import {
-  askOnce,
-  assertAllThere,
+  assertNothingLost,
   connectKafka,
   fetchTopic,
   loadTopics,
   READY_TIMEOUT_MS,
   registerTopics,
+  requestOnce,
   type RunningCluster,
   stateOf,
   stepsOf,
@@ -20,11 +20,11 @@ import {
   withCluster,
 } from "./mod.ts";
 
-/** Folder with the sources of the version before this one. How to get them: tests/README.md. */
+/** Directory with the source of the previous version. tests/README.md explains how to get it. */
 const PREVIOUS = Deno.env.get("WALRUS_PREVIOUS") ?? "";
 const WHY_SKIPPED = PREVIOUS === "" ? " (skipped: WALRUS_PREVIOUS names no older version)" : "";
 const OLD = `${PREVIOUS}/main.ts`;
-/** Whether the version before has another format of metadata. Only then is there a point without a way back. */
+/** Whether the previous version has a different metadata version. Only then does an upgrade prevent a downgrade. */
 const RAISES_FORMAT = PREVIOUS !== "" && METADATA_FORMAT !==
     (await import(`${PREVIOUS}/server/metadata/mod.ts`)).METADATA_FORMAT;
 const WHY_NO_RAISE = RAISES_FORMAT
@@ -32,10 +32,10 @@ const WHY_NO_RAISE = RAISES_FORMAT
   : " (skipped: WALRUS_PREVIOUS names no older version with another format)";
 const NEW = new URL("../../main.ts", import.meta.url).pathname;
 const STOP_TIMEOUT_MS = 30_000;
-/** Small segments, so that rollovers happen all the time. */
+/** Small segments, which cause constant rollovers. */
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "500" };
 
-/** Replaces the program of a node, as an operator does. */
+/** Restarts a node with another version, as an operator would. */
 async function replace(node: LocalNode, script: string): Promise<void> {
   const { code } = await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
   assert.equal(code, 0, `node ${node.options.nodeId} shuts down gracefully`);
@@ -61,7 +61,7 @@ async function produce(port: number, topic: string): Promise<number> {
   return response.responses[0]!.partitionResponses[0]!.errorCode;
 }
 
-/** Clients of both versions, which use all nodes while these are replaced. */
+/** Clients of both versions, which use all nodes during the upgrade. */
 class Clients {
   readonly #ports: readonly number[];
   readonly values: string[] = [];
@@ -94,7 +94,7 @@ class Clients {
   }
 }
 
-/** Data of the old version: topics, a cursor, and a leader that was replaced. */
+/** Creates state with the old version: topics, a committed offset, and a failover. */
 async function begin({ clientPorts, nodes, restart }: RunningCluster) {
   const { history, load } = await loadTopics(clientPorts, ["many"]);
   await registerTopics(clientPorts[0]!, ["few", "quiet"]);
@@ -128,7 +128,7 @@ Deno.test({
           "a batch is stored",
           async () => await produce(clientPorts[0]!, "few") === 0,
         );
-        const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, PATIENT);
+        const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, LONG_TIMEOUT);
         await client.produce("few", { key: "k", value: "v" });
         await client.register("several", { partitions: 3 });
         const [offsets] = await client.offsets("few", { group: "billing" });
@@ -144,33 +144,36 @@ Deno.test({
       assert.equal(raised.length, RAISES_FORMAT ? 1 : 0);
       if (RAISES_FORMAT) {
         await step(
-          "segments without messages, which older versions keep, are dropped",
+          "empty segments, which older versions retain, are dropped",
           async () => {
             const state = await stateOf(clientPorts[0]!, "quiet");
             assert.ok(state.current_segment > 1, "its leader was replaced");
             assert.deepEqual(state.sealed_segments, {});
           },
         );
-        await step("the old program refuses its directory, and changes nothing", async () => {
-          const [node] = nodes;
-          await node!.stop({ timeoutMs: STOP_TIMEOUT_MS });
-          node!.options.script = OLD;
-          node!.start();
-          assert.equal((await node!.exit).code, 1);
-          assert.match(running.logOf(1).at(-1)!, /upgrade (this )?node/);
-          node!.options.script = NEW;
-          node!.start();
-          await node!.ready({ timeoutMs: READY_TIMEOUT_MS });
-        });
+        await step(
+          "the old version rejects the data directory, and doesn't modify it",
+          async () => {
+            const [node] = nodes;
+            await node!.stop({ timeoutMs: STOP_TIMEOUT_MS });
+            node!.options.script = OLD;
+            node!.start();
+            assert.equal((await node!.exit).code, 1);
+            assert.match(running.logOf(1).at(-1)!, /upgrade (this )?node/);
+            node!.options.script = NEW;
+            node!.start();
+            await node!.ready({ timeoutMs: READY_TIMEOUT_MS });
+          },
+        );
       }
       await load.stop();
-      await assertAllThere(clientPorts, history, ["many"]);
+      await assertNothingLost(clientPorts, history, ["many"]);
     }, { script: OLD });
   },
 });
 
 Deno.test({
-  name: `Nodes go back to the previous version before all are upgraded${WHY_SKIPPED}`,
+  name: `Nodes can be downgraded until all of them are upgraded${WHY_SKIPPED}`,
   ignore: PREVIOUS === "",
   fn: async () => {
     await withCluster(ENVIRONMENT, async (running) => {
@@ -184,19 +187,19 @@ Deno.test({
         }
       }
       await load.stop();
-      await assertAllThere(running.clientPorts, history, ["many"]);
+      await assertNothingLost(running.clientPorts, history, ["many"]);
     }, { script: OLD });
   },
 });
 
 Deno.test({
   name:
-    `The previous version refuses the data of an upgraded cluster, and harms nothing${WHY_NO_RAISE}`,
+    `The previous version rejects the data of an upgraded cluster without damaging it${WHY_NO_RAISE}`,
   ignore: !RAISES_FORMAT,
   fn: async () => {
     await withCluster(ENVIRONMENT, async ({ clientPorts, logOf, nodes, restart }) => {
       await registerTopics(clientPorts[0]!, ["t"]);
-      assert.equal(await askOnce(clientPorts[0]!, "PUT t old"), "OK");
+      assert.equal(await requestOnce(clientPorts[0]!, "PUT t old"), "OK");
       for (const node of nodes) await replace(node, NEW);
       await until(
         "the format is raised",
@@ -205,8 +208,8 @@ Deno.test({
             logOf(options.nodeId).some((line) => line.includes("downgrade is no longer"))
           ),
       );
-      // No message has come since, so only metadata is in the new format. The first node that reads it ends, and the others
-      // may wait for a majority.
+      // No message was written since the upgrade, so only the metadata has the new format. The first node that reads it
+      // exits, and the others may wait for a majority.
       const run = async (script: string) => {
         await Promise.all(nodes.map((node) => node.stop({ timeoutMs: STOP_TIMEOUT_MS })));
         for (const node of nodes) node.options.script = script;
@@ -219,7 +222,7 @@ Deno.test({
       );
       await run(NEW);
       await restart();
-      assert.equal(await askOnce(clientPorts[0]!, "PUT t new"), "OK");
+      assert.equal(await requestOnce(clientPorts[0]!, "PUT t new"), "OK");
       assert.deepEqual(await fetchTopic("t", clientPorts[1]!), ["old", "new"]);
     }, { script: OLD });
   },

@@ -1,5 +1,5 @@
 /**
- * Starts clusters of real processes in temporary folders, and collects their logs.
+ * Starts clusters of real processes in temporary directories, and collects their logs.
  *
  * @module
  */
@@ -15,13 +15,13 @@ import {
 import { openDisk } from "../../storage/disk/mod.ts";
 import { skippable } from "../helpers/world/mod.ts";
 
-/** How long a node may take to start. Some test machines are eight times slower than others, and busy. */
+/** Startup timeout of a node. Some test hosts are busy and eight times slower than others. */
 export const READY_TIMEOUT_MS = 120_000;
-/** How long a node may take to shut down gracefully, before it is killed. */
+/** Timeout of a graceful shutdown. After it, the node is killed. */
 export const STOP_TIMEOUT_MS = 60_000;
-/** If this is 1, the data of a failed test is kept. The logs name its folder. */
+/** If this variable is 1, the data directory of a failed test is retained, and its path is printed. */
 const KEEP_VARIABLE = "WALRUS_TEST_KEEP";
-/** How many log lines of each node are shown when a test fails. Some failures never come again: this must do. */
+/** Maximum number of log lines per node to print on failure. They must suffice for failures that don't reproduce. */
 const LOG_LINES_SHOWN_MAX = 150;
 
 /** The storage backends, with the environment that selects each. */
@@ -35,16 +35,16 @@ export interface RunningCluster {
   cluster: LocalCluster;
   nodes: readonly LocalNode[];
   clientPorts: readonly number[];
-  /** All log lines of a node. */
+  /** Returns all log lines of a node. */
   logOf(nodeId: number): readonly string[];
-  /** Starts all nodes that don't run, and waits until all know a leader. */
+  /** Starts all stopped nodes, and waits until every node has a Raft leader. */
   restart(): Promise<void>;
 }
 
 interface ClusterOptions {
   nodes?: number;
   environmentOf?: (nodeId: number) => Record<string, string>;
-  placeOf?: (nodeId: number) => NodeNamespace;
+  namespaceOf?: (nodeId: number) => NodeNamespace;
   dataDirOf?: (nodeId: number) => string;
   clientPorts?: readonly number[];
   script?: string;
@@ -66,8 +66,8 @@ export async function withCluster(
     try {
       return await tryWithCluster(environment, begin, options);
     } catch (error) {
-      // ⛔ A port seems free while the node of a test beside this one is down.
-      if (hasBegun || !/ended: .*the port is in use/s.test(`${error}`)) throw error;
+      // ⛔ Retry on a port conflict: a port appears free while the node of a concurrent test is down.
+      if (hasBegun || !/exited: .*the port is in use/s.test(`${error}`)) throw error;
     }
   }
 }
@@ -88,7 +88,7 @@ async function tryWithCluster(
     clientPorts,
     environment: { WALRUS_LOG: "info", ...environment },
     ...(options.environmentOf && { environmentOf: options.environmentOf }),
-    ...(options.placeOf && { placeOf: options.placeOf }),
+    ...(options.namespaceOf && { namespaceOf: options.namespaceOf }),
     ...(options.dataDirOf && { dataDirOf: options.dataDirOf }),
     ...(options.script && { script: options.script }),
     ...(options.access && { access: options.access }),
@@ -130,7 +130,7 @@ function show(nodeId: number, lines: readonly string[]): void {
   Deno.stderr.writeSync(new TextEncoder().encode(text));
 }
 
-/** What each thread of a process does, and where in the kernel it waits: a node may be silent because it hangs. */
+/** Returns the state and kernel wait channel of each thread of a process, to diagnose a hung node. */
 function threadsOf(pid: number | null): string[] {
   if (pid === null) return ["its process has ended"];
   try {
@@ -140,7 +140,7 @@ function threadsOf(pid: number | null): string[] {
       return `thread ${file("comm").trim()}: ${state}, in ${file("wchan")}`;
     });
   } catch {
-    return []; // it has just ended, or there is no /proc
+    return []; // the process has just exited, or there is no /proc
   }
 }
 
@@ -151,7 +151,7 @@ async function restartAll(cluster: LocalCluster): Promise<void> {
   }
 }
 
-/** For tests with several steps on one cluster. The first failed step ends the test, and the logs are shown. */
+/** Returns a function that runs test steps on one cluster. The first failure ends the test and prints the logs. */
 export function stepsOf(
   t: Deno.TestContext,
 ): (name: string, run: () => Promise<void>) => Promise<void> {
@@ -160,15 +160,15 @@ export function stepsOf(
   };
 }
 
-/** Kills all nodes at the same moment, and waits until their processes have ended. */
+/** Kills all nodes simultaneously, and waits until their processes have exited. */
 export async function killAll(nodes: readonly LocalNode[]): Promise<void> {
   for (const node of nodes) node.signal("SIGKILL");
   await Promise.all(nodes.map((node) => node.exit));
 }
 
 /**
- * The memory of a node's process in MiB: resident (`VmRSS`) or allocated (`VmData`), which includes buffers that were
- * never used.
+ * Returns the memory usage of a node's process in MiB: resident (`VmRSS`), or allocated (`VmData`), which includes
+ * untouched buffers.
  */
 export async function memoryMiB(node: LocalNode, kind: "VmRSS" | "VmData"): Promise<number> {
   const status = await Deno.readTextFile(`/proc/${node.pid}/status`);
@@ -178,8 +178,8 @@ export async function memoryMiB(node: LocalNode, kind: "VmRSS" | "VmData"): Prom
 }
 
 /**
- * Registers a test for each backend. Without io_uring its test is skipped, with the reason in the test's name. CI
- * decides whether the reason is accepted. `whyNot`: why the test can't be run at all, or `null`.
+ * Registers a test for each storage backend. If io_uring is unavailable, its test is skipped with the reason in the
+ * name, and CI decides whether that reason is acceptable. `whyNot` is a reason to skip all backends, or `null`.
  */
 export async function testOnBackends(
   name: string,

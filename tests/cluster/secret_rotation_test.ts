@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Cluster } from "../../server/protocols/http/api.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { until, withCluster } from "./mod.ts";
 
-Deno.test("After a removal, check names the password that the node had, until it is replaced", async () => {
+Deno.test("After a node is removed, check warns about the password that it had until it is rotated", async () => {
   const folder = await Deno.makeTempDir();
   await using _cleanup = { [Symbol.asyncDispose]: () => Deno.remove(folder, { recursive: true }) };
   const path = `${folder}/password`, access = { password: "kept by clients" };
@@ -13,7 +13,7 @@ Deno.test("After a removal, check names the password that the node had, until it
     const [first, second] = nodes;
     const ask = async <T>(request: Parameters<WalrusClient["http"]>[0]) => {
       await using client = await WalrusClient.connect(first!.clientAddress, {
-        ...PATIENT,
+        ...LONG_TIMEOUT,
         ...access,
       });
       return await client.http<T>(request);

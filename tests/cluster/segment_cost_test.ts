@@ -5,47 +5,47 @@ import { RAFT_LOG_NAME } from "../../raft/mod.ts";
 import type { TopicPage } from "../../server/protocols/http/api.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import {
-  askHttp,
-  assertAllThere,
+  assertNothingLost,
   HEAP_MEASURED,
   heapBytesOf,
   History,
   loadTopics,
+  requestHttp,
   type RunningCluster,
   STOP_TIMEOUT_MS,
   until,
   withCluster,
 } from "./mod.ts";
 
-/** So many topics that the cost of their segments exceeds the noise of heap sizes. */
+/** Enough topics for the cost of their segments to exceed the noise in the heap size. */
 const TOPICS = ["storm", "gale", "squall"];
 const ENTRIES = 10;
-/** Segments of each topic before the first measurement. More than 1,024 in total, so that metadata has a snapshot. */
+/** Segments per topic before the first measurement. The total exceeds 1,024, so that the metadata has a snapshot. */
 const FIRST = 350;
 /**
- * Segments of each topic after that. Heaps with the same content differ by half a megabyte, since other functions were
- * compiled. Divided by so many segments, that is little.
+ * Additional segments per topic. Heaps with the same content differ by half a megabyte because of JIT compilation.
+ * Spread over this many segments, that noise is negligible.
  */
 const ROLLOVERS = 1050;
 const STEP = 50;
-/** How much a segment may cost: of heap, and of metadata on disk. */
+/** Maximum cost of a segment, both on the heap and in the metadata on disk. */
 const SEGMENT_BYTES_MAX = 1024;
 /** The heap of the single executable can't be measured. */
 const IS_EXECUTABLE = Boolean(Deno.env.get("WALRUS_EXECUTABLE"));
 
 const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);
 
-/** The number of segments of each topic. `STATE` would be so long that it slows the load down. */
+/** Returns the segment count of each topic. `STATE` responses would be large enough to slow down the load. */
 async function segmentsOf({ clientPorts }: RunningCluster): Promise<number[]> {
-  const { topics } = await askHttp<TopicPage>(clientPorts[0]!, "GET /v1/topics");
+  const { topics } = await requestHttp<TopicPage>(clientPorts[0]!, "GET /v1/topics");
   return topics.map(({ segments }) => segments);
 }
 
-/** Writes on all nodes until each topic has so many segments. */
+/** Writes through all nodes until each topic has `segments` segments. */
 async function fill(running: RunningCluster, history: History, segments: number): Promise<void> {
   const shape = { writersPerTopic: 6, depth: 8, valueBytes: 50, prefix: `${segments}-` };
   const { load } = await loadTopics(running.clientPorts, TOPICS, { history, ...shape });
-  // In steps, each with its own timeout, since the machine may be busy.
+  // Proceed in steps with separate timeouts, because the host may be busy.
   for (let goal = Math.min(...await segmentsOf(running)); goal < segments;) {
     goal = Math.min(goal + STEP, segments);
     await until(`${goal} segments`, async () => Math.min(...await segmentsOf(running)) >= goal);
@@ -58,7 +58,7 @@ async function stopAll({ nodes }: RunningCluster): Promise<void> {
   assert.deepEqual(exits.map(({ code }) => code), nodes.map(() => 0));
 }
 
-/** Restarts all nodes and measures their heaps, so that earlier work doesn't count. */
+/** Restarts all nodes before measuring their heaps, so that earlier activity doesn't count. */
 async function measureHeaps(
   running: RunningCluster,
 ): Promise<{ segments: number; heaps: number[] }> {
@@ -67,7 +67,7 @@ async function measureHeaps(
   return { segments: sum(await segmentsOf(running)), heaps: await heapBytesOf(running) };
 }
 
-/** The size of a stopped node's metadata on disk: snapshots and commands. */
+/** Returns the size of a stopped node's metadata on disk: snapshots and Raft log. */
 async function raftBytesOf(directory: string): Promise<number> {
   const disk = await openDisk({ directory, disableUring: true });
   const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
@@ -94,7 +94,7 @@ Deno.test({
       const grown = sum(after.heaps) - sum(before.heaps);
       const each = grown / after.heaps.length / more;
       assert.ok(each < SEGMENT_BYTES_MAX, `${each} bytes of heap a segment`);
-      await assertAllThere(running.clientPorts, history, TOPICS);
+      await assertNothingLost(running.clientPorts, history, TOPICS);
 
       await stopAll(running);
       for (const { options } of running.nodes) {

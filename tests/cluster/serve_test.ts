@@ -3,9 +3,9 @@ import { fileURLToPath } from "node:url";
 import { readPem } from "../../cli/common/mod.ts";
 import { findFreePorts, LocalNode, type NodeExit } from "../../tools/local/mod.ts";
 import { type ClientOptions, WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { makeCertificates } from "./certificates.ts";
-import { askOnce, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
+import { READY_TIMEOUT_MS, requestOnce, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 
 /** Longer than a graceful shutdown may take. */
@@ -18,7 +18,7 @@ interface Ended {
   complaints: string[];
 }
 
-/** Runs `walrus serve` with arguments with which it must end by itself. */
+/** Runs `walrus serve` with arguments that must make it exit. */
 async function serve(args: string[], environment: Record<string, string> = {}): Promise<Ended> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "-q", "-A", "--config", CONFIG, MAIN, "serve", ...args],
@@ -30,7 +30,7 @@ async function serve(args: string[], environment: Record<string, string> = {}): 
   return { code, complaints: lines };
 }
 
-/** Waits until a node has ended. If it doesn't, the test fails. */
+/** Waits until a node has exited, and fails on a timeout. */
 async function exitOf(node: LocalNode): Promise<NodeExit> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<never>((_, reject) => {
@@ -43,14 +43,14 @@ async function exitOf(node: LocalNode): Promise<NodeExit> {
   }
 }
 
-/** Checks the exit code, and that there is one line with this text. */
-function assertComplaint(ended: Ended, code: number, text: RegExp): void {
+/** Checks the exit code, and that stderr has one line that matches `text`. */
+function assertErrorExit(ended: Ended, code: number, text: RegExp): void {
   assert.equal(ended.complaints.length, 1, ended.complaints.join("\n"));
   assert.match(ended.complaints[0]!, text);
   assert.equal(ended.code, code, ended.complaints[0]);
 }
 
-Deno.test("walrus serve with wrong flags prints one line and ends with code 2", async () => {
+Deno.test("walrus serve with invalid flags prints one line and exits with code 2", async () => {
   await inFolder(async (folder) => {
     const dataDir = ["--data-dir", `${folder}/data`];
     const wrong: [string[], RegExp][] = [
@@ -61,26 +61,26 @@ Deno.test("walrus serve with wrong flags prints one line and ends with code 2", 
       [["--node-id", "1", "--fsync", "often"], /--fsync.*often/],
       [["--node-id", "1", "--join", "nowhere"], /--join.*nowhere/],
     ];
-    for (const [args, text] of wrong) assertComplaint(await serve([...args, ...dataDir]), 2, text);
+    for (const [args, text] of wrong) assertErrorExit(await serve([...args, ...dataDir]), 2, text);
     const environment = { WALRUS_MAX_SEGMENT_ENTRIES: "few" };
     const ended = await serve(["--node-id", "1", ...dataDir], environment);
-    assertComplaint(ended, 2, /WALRUS_MAX_SEGMENT_ENTRIES=few/);
+    assertErrorExit(ended, 2, /"few" for WALRUS_MAX_SEGMENT_ENTRIES/);
     await assert.rejects(Deno.stat(`${folder}/data`), "nothing was created");
   });
 });
 
-Deno.test("walrus serve that can't start prints the reason in one line and ends with code 1", async () => {
+Deno.test("walrus serve prints a startup failure in one line and exits with code 1", async () => {
   await inFolder(async (folder) => {
     const ports = ["--raft-port", "0", "--client-port", "0"];
     const start = (dataDir: string, more: string[] = ports) =>
       serve(["--node-id", "1", "--data-dir", dataDir, ...more]);
 
     await Deno.writeTextFile(`${folder}/file`, "");
-    assertComplaint(await start(`${folder}/file`), 1, /data directory/);
+    assertErrorExit(await start(`${folder}/file`), 1, /data directory/);
 
     await Deno.mkdir(`${folder}/foreign`);
     await Deno.writeTextFile(`${folder}/foreign/letters.txt`, "dear diary");
-    assertComplaint(await start(`${folder}/foreign`), 1, /letters\.txt/);
+    assertErrorExit(await start(`${folder}/foreign`), 1, /letters\.txt/);
     assert.equal([...Deno.readDirSync(`${folder}/foreign`)].length, 1, "nothing was added");
 
     const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -89,7 +89,7 @@ Deno.test("walrus serve that can't start prints the reason in one line and ends 
     for (const [raft, client] of [[taken, free], [free, taken]] as const) {
       const more = ["--raft-port", raft, "--client-port", client];
       const ended = await start(`${folder}/data`, more);
-      assertComplaint(ended, 1, new RegExp(`${taken}: the port is in use`));
+      assertErrorExit(ended, 1, new RegExp(`${taken}: the port is in use`));
     }
     listener.close();
   });
@@ -100,18 +100,18 @@ Deno.test("A data directory can be used by one process at a time, and only by it
     const { dataDir } = running.nodes[0]!.options;
     const ports = ["--raft-port", "0", "--client-port", "0"];
     const second = await serve(["--node-id", "1", "--data-dir", dataDir, ...ports]);
-    assertComplaint(second, 1, /another process|in use|locked/);
-    assert.equal(await askOnce(running.clientPorts[0]!, "REGISTER logs"), "OK");
+    assertErrorExit(second, 1, /another process|in use|locked/);
+    assert.equal(await requestOnce(running.clientPorts[0]!, "REGISTER logs"), "OK");
 
     assert.equal((await running.nodes[0]!.stop({ timeoutMs: STOP_TIMEOUT_MS })).code, 0);
     const other = await serve(["--node-id", "7", "--data-dir", dataDir, ...ports]);
-    assertComplaint(other, 1, /node 1/);
+    assertErrorExit(other, 1, /node 1/);
   });
 });
 
-Deno.test("SIGTERM and SIGINT shut a node down gracefully, with code 0 and a clean store", async () => {
+Deno.test("SIGTERM and SIGINT shut a node down gracefully, with code 0 and a clean log store", async () => {
   await withCluster({}, async (running) => {
-    assert.equal(await askOnce(running.clientPorts[0]!, "REGISTER logs"), "OK");
+    assert.equal(await requestOnce(running.clientPorts[0]!, "REGISTER logs"), "OK");
     for (const [index, signal] of (["SIGTERM", "SIGINT"] as const).entries()) {
       const node = running.nodes[index]!;
       node.signal(signal);
@@ -119,17 +119,17 @@ Deno.test("SIGTERM and SIGINT shut a node down gracefully, with code 0 and a cle
       const before = running.logOf(index + 1).length;
       await running.restart();
       const opened = running.logOf(index + 1).slice(before)
-        .find((line) => line.includes("storage is open"));
+        .find((line) => line.includes("opened the log store"));
       assert.match(opened ?? "", /clean=true/);
     }
     for (const port of running.clientPorts) {
-      assert.equal(await askOnce(port, "PUT logs still here"), "OK");
-      assert.equal(await askOnce(port, "GET logs"), "OK still here");
+      assert.equal(await requestOnce(port, "PUT logs still here"), "OK");
+      assert.equal(await requestOnce(port, "GET logs"), "OK still here");
     }
   });
 });
 
-Deno.test("SIGTERM ends a node that waits to join a cluster, with code 0", async () => {
+Deno.test("SIGTERM stops a node that is waiting to join a cluster, with code 0", async () => {
   await inFolder(async (folder) => {
     const [raftPort, clientPort, joinPort] = findFreePorts(3) as [number, number, number];
     const lines: string[] = [];
@@ -190,13 +190,13 @@ function environmentOf(folder: string): Record<string, string> {
   };
 }
 
-Deno.test("a node that can't start says why in its log file", async () => {
+Deno.test("A node writes a startup failure to its log file", async () => {
   await inFolder(async (folder) => {
-    await Deno.writeTextFile(`${folder}/password`, "first"); // and no certificate
+    await Deno.writeTextFile(`${folder}/password`, "first"); // the certificate is missing
     const { child } = startGuardedNode(folder);
     assert.equal((await child.status).code, 1);
     const log = await Deno.readTextFile(`${folder}/log`);
-    assert.match(log, /ERROR this node can't run reason=".*--tls-cert/);
+    assert.match(log, /ERROR fatal error; the node is exiting reason=".*--tls-cert/);
   });
 });
 
@@ -217,7 +217,7 @@ testThatNeeds("openssl")(
       const [before, after] = [accessOf(folder, "first"), accessOf(later, "second")];
       const { child, raftPort, address } = startGuardedNode(folder);
       const isAccepted = async (access: ClientOptions) => {
-        await using client = await WalrusClient.connect(address, { ...PATIENT, ...access });
+        await using client = await WalrusClient.connect(address, { ...LONG_TIMEOUT, ...access });
         await client.metrics();
         return true;
       };
@@ -229,7 +229,7 @@ testThatNeeds("openssl")(
       };
       try {
         await until("it serves", () => isAccepted(before));
-        await using open = await WalrusClient.connect(address, { ...PATIENT, ...before });
+        await using open = await WalrusClient.connect(address, { ...LONG_TIMEOUT, ...before });
         await open.register("logs");
         for (const name of ["ca.crt", "node.crt", "node.key", "password"]) {
           await Deno.copyFile(`${later}/${name}`, `${folder}/${name}`);
@@ -240,10 +240,13 @@ testThatNeeds("openssl")(
         assert.match(await Deno.readTextFile(`${folder}/audit`), /recorded/);
         await open.put("logs", "over a connection that was open");
         assert.ok(await isAccepted(after));
-        await assert.rejects(isAccepted({ ...after, password: "first" }), /wrong password/);
+        await assert.rejects(
+          isAccepted({ ...after, password: "first" }),
+          /invalid username or password/,
+        );
         await assert.rejects(isAccepted(before), /certificate/);
 
-        // The new ones are also used between nodes, in both directions.
+        // The new credentials also apply to inter-node connections, in both directions.
         const [ownRaftPort, clientPort] = findFreePorts(2) as [number, number];
         const second = new LocalNode({
           nodeId: 2,
@@ -264,10 +267,10 @@ testThatNeeds("openssl")(
         await Deno.copyFile(`${later}/ca.key`, `${folder}/node.key`);
         await Deno.writeTextFile(`${folder}/password`, "");
         await hangUp(
-          /ERROR can't reload the certificates.*\n.*ERROR can't reload the passwords.*empty/,
+          /ERROR failed to reload the certificates.*\n.*ERROR failed to reload the passwords.*empty/,
         );
         assert.ok(await isAccepted(after), "the old ones stay in use");
-        await using client = await WalrusClient.connect(address, { ...PATIENT, ...after });
+        await using client = await WalrusClient.connect(address, { ...LONG_TIMEOUT, ...after });
         const { problems } = await client.http<{ problems: { text: string }[] }>("GET /v1/cluster");
         assert.match(
           problems.map(({ text }) => text).join("\n"),

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import {
-  askOnce,
   checkTopic,
   describeProblems,
   drainTopic,
@@ -8,6 +7,7 @@ import {
   pause,
   RawClient,
   registerTopics,
+  requestOnce,
   stateOf,
   until,
   untilAcknowledged,
@@ -15,10 +15,10 @@ import {
 } from "./mod.ts";
 import { fetchValues } from "./batches.ts";
 
-Deno.test("Consuming during writes returns each entry once, in order, across rollovers", async () => {
+Deno.test("Consuming during writes returns each message once, in order, across rollovers", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "300" }, async (running) => {
     const [first, second, third] = running.clientPorts as [number, number, number];
-    assert.equal(await askOnce(first, "REGISTER stream"), "OK");
+    assert.equal(await requestOnce(first, "REGISTER stream"), "OK");
     const total = 3000;
     const writer = await RawClient.connect(first);
     const readers = await Promise.all([second, third].map((port) => RawClient.connect(port)));
@@ -28,7 +28,7 @@ Deno.test("Consuming during writes returns each entry once, in order, across rol
     const receive = async () => {
       for (let i = 0; i < total; i++) assert.equal(await writer.receive(), "OK");
     };
-    // Alternates between two nodes, since the shared cursor is the same on all of them.
+    // Alternates between two nodes, because all nodes share the same cursor.
     const read = async () => {
       const depth = 200;
       for (let round = 0, next = 0; next < total; round++) {
@@ -45,10 +45,10 @@ Deno.test("Consuming during writes returns each entry once, in order, across rol
   });
 });
 
-Deno.test("Consumers on all nodes share a topic, and each entry goes to one of them", async () => {
+Deno.test("Consumers on all nodes share a topic, and each message is delivered to one of them", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "100" }, async (running) => {
     const total = 2000;
-    assert.equal(await askOnce(running.clientPorts[0]!, "REGISTER shared"), "OK");
+    assert.equal(await requestOnce(running.clientPorts[0]!, "REGISTER shared"), "OK");
     const writer = await RawClient.connect(running.clientPorts[0]!);
     const write = async () => {
       for (let i = 0; i < total; i++) await writer.send(`PUT shared ${i}`);
@@ -78,23 +78,25 @@ Deno.test("Consumers on all nodes share a topic, and each entry goes to one of t
   });
 });
 
-/** An idle leader tells its replicas within 250 ms how much is committed, or later on a busy machine. */
-const TOLD_MS = 5000;
+/** An idle leader propagates its high watermark within 250 ms. This allows more time for a busy host. */
+const PROPAGATION_MS = 5000;
 
-Deno.test("Committed entries of an open segment can be fetched from the only live replica", async () => {
+Deno.test("Committed messages of an open segment can be fetched from the only live replica", async () => {
   await withCluster({}, async ({ nodes, clientPorts }) => {
     const [port] = clientPorts as [number];
-    assert.equal(await askOnce(port, "REGISTER open"), "OK");
-    for (const value of ["a", "b"]) assert.equal(await askOnce(port, `PUT open ${value}`), "OK");
-    await pause(TOLD_MS);
+    assert.equal(await requestOnce(port, "REGISTER open"), "OK");
+    for (const value of ["a", "b"]) {
+      assert.equal(await requestOnce(port, `PUT open ${value}`), "OK");
+    }
+    await pause(PROPAGATION_MS);
     const { leader_node: leader } = await stateOf(port, "open");
     const left = nodes.find(({ options }) => options.nodeId !== leader)!;
     await Promise.all(nodes.filter((node) => node !== left).map((node) => node.kill()));
     const { clientPort } = left.options;
-    // There is no leader, and no recovery is possible.
+    // There is no leader, and segment recovery has no quorum.
     assert.deepEqual((await fetchValues(clientPort, "open", { offset: 0 })).values, ["a", "b"]);
     await until(
-      "a fetch for more gets an error",
+      "a fetch beyond the committed messages fails",
       async () => (await fetchValues(clientPort, "open", { offset: 2 })).status === 503,
     );
   });
@@ -106,18 +108,18 @@ const WRITER_DEPTH = 8;
 const CONSUMER_DEPTH = 8;
 const ACKNOWLEDGED = 8000;
 
-/** A leader that is silent for this long is replaced, so a request that has waited longer may fail. Milliseconds. */
+/** A leader that is unresponsive for this many milliseconds is replaced, so a slower request may fail. */
 const STALL_MS = 1000;
 
-/** What one consumer got. */
+/** The results of one consumer. */
 interface Consumed {
-  /** The entries, in order. */
+  /** The received messages, in order. */
   readonly entries: string[];
-  /** How long each failed request took, in milliseconds. Each may have consumed one entry. */
+  /** Duration of each failed request, in milliseconds. Each may have consumed one message. */
   readonly failedAfterMs: number[];
 }
 
-/** Consumes a topic until `isDone()` and nothing is left. */
+/** Consumes a topic until `isDone()` returns true and the topic is drained. */
 async function consume(
   options: { port: number; topic: string; isDone: () => boolean },
 ): Promise<Consumed> {
@@ -140,7 +142,7 @@ async function consume(
   return consumed;
 }
 
-Deno.test("With eighty producers and six consumers, each entry goes to one consumer, in order", async () => {
+Deno.test("With eighty producers and six consumers, each message is delivered once, in order", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "500" }, async (running) => {
     const ports = running.clientPorts;
     await registerTopics(ports[0]!, TOPICS); // the consumers start before the load
@@ -173,13 +175,13 @@ Deno.test("With eighty producers and six consumers, each entry goes to one consu
         attempts.filter(({ outcome }) => outcome === "ok").map(({ value }) => value),
       );
       assert.deepEqual(left.filter((value) => acknowledged.has(value)), [], "nothing was left");
-      // Each entry went to one consumer.
+      // Each message was delivered to one consumer.
       const all = ofTopic.flatMap(({ entries }) => entries);
       assert.equal(new Set(all).size, all.length);
       const missing = acknowledged.difference(new Set(all)).size;
       const failedGets = ofTopic.flatMap(({ failedAfterMs }) => failedAfterMs).length;
       assert.ok(missing <= failedGets, `${missing} entries are missing, ${failedGets} GETs failed`);
-      // Each consumer got its entries in the order in which they were written.
+      // Each consumer received its messages in write order.
       for (const { entries } of ofTopic) {
         const values = new Set(entries);
         const known = attempts.filter(({ value }) => values.has(value));

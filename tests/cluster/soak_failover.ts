@@ -1,12 +1,12 @@
 /**
- * `deno run -A tests/cluster/soak_failover.ts MINUTES FAULT …`: disturbs three nodes on this machine again and again, under
- * a light load. Exits with 1 if an acknowledged message is lost or repeated, or if there is a failover without a kill.
+ * `deno run -A tests/cluster/soak_failover.ts MINUTES FAULT …` repeatedly injects faults into three local nodes under a
+ * light load. It exits with 1 if an acknowledged message is lost or duplicated, or if a failover occurs without a kill.
  *
- * | fault | what happens to a random node |
+ * | fault | effect on a random node |
  * | ----- | ----------------------------- |
  * | `kills` | SIGKILL, and a restart |
  * | `pauses` | SIGSTOP for a second |
- * | `resets` | its connections from the other nodes are reset, or those of all nodes (`ss -K`, as root) |
+ * | `resets` | resets its incoming inter-node connections, or those of all nodes (`ss -K`, requires root) |
  *
  * @module
  */
@@ -15,7 +15,7 @@
 import assert from "node:assert/strict";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import {
-  assertAllThere,
+  assertNothingLost,
   checkTopic,
   describeProblems,
   fetchTopic,
@@ -28,14 +28,14 @@ import {
   withCluster,
 } from "./mod.ts";
 
-/** Each round has topics of its own, and checks them at its end. Milliseconds. */
+/** Duration of a round, in milliseconds. Each round has its own topics, and verifies them at the end. */
 const ROUND_MS = 120_000;
-/** One for each node to lead. */
+/** One topic for each node to lead. */
 const TOPICS = 3;
 const LOAD = { writersPerTopic: 2, depth: 4, pauseMs: 100 } as const;
 
 interface Fault {
-  /** The mean time after it, milliseconds. */
+  /** Mean delay after the fault, in milliseconds. */
   restMs: number;
   strike(running: RunningCluster, node: LocalNode): Promise<void>;
 }
@@ -83,7 +83,8 @@ async function soak(running: RunningCluster, minutes: number, names: string[]): 
   const endMs = startMs + minutes * 60_000;
   const counts = Object.fromEntries(names.map((name) => [name, 0]));
   const rounds: { history: History; topics: string[] }[] = [];
-  const recoveries = () => countLines(running, /recovering (a segment|segments) whose/);
+  const recoveries = () =>
+    countLines(running, /recovering (a segment|segments) after a leader failure/);
   let failovers = 0;
   for (let strikes = 0; performance.now() < endMs;) {
     const topics = Array.from({ length: TOPICS }, (_, i) => `soak-${rounds.length}-${i}`);
@@ -106,7 +107,7 @@ async function soak(running: RunningCluster, minutes: number, names: string[]): 
       }
     }
     await load.stop();
-    await assertAllThere(ports, history, topics);
+    await assertNothingLost(ports, history, topics);
     const sum = (outcome: "ok" | "unknown") =>
       rounds.reduce((sum, { history }) => sum + history.count(outcome), 0);
     console.log(JSON.stringify({
@@ -117,7 +118,7 @@ async function soak(running: RunningCluster, minutes: number, names: string[]): 
       needless_failovers: failovers,
     }));
   }
-  // Later faults must not have taken anything from earlier rounds.
+  // Later faults must not have lost data from earlier rounds.
   for (const { history, topics } of rounds) {
     for (const topic of topics) {
       const read = await fetchTopic(topic, ports[0]!);

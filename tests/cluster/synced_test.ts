@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
 import { buildShim } from "../../ffi/mod.ts";
-import { KernelRecord, recordedBytes, recordedEnvironment } from "../helpers/ffi/mod.ts";
+import { IoTrace, recordedBytes, recordedEnvironment } from "../helpers/ffi/mod.ts";
 import { inFolder, testEffort } from "../helpers/world/mod.ts";
-import { askOnce, frame, NumberedLoad, RawClient, testOnBackends, withCluster } from "./mod.ts";
+import { frame, NumberedLoad, RawClient, requestOnce, testOnBackends, withCluster } from "./mod.ts";
 
 const PARTITIONS = 500;
 const MESSAGES = 10_000;
-/** For each of five writers. */
+/** Number of large messages for each of the five producers. */
 const LONG_MESSAGES = 60;
 
-/** What the files would contain after a power cut. */
+/** Models the content of the files after a power failure. */
 class DurableFiles {
   readonly #files = new Map<number, Uint8Array>();
 
-  /** Returns the range's bytes, and some before them. */
+  /** Applies a write. Returns the bytes of its range, and some bytes before it. */
   write(file: number, offset: number, bytes: Uint8Array): Uint8Array {
     const end = offset + bytes.length;
     let content = this.#files.get(file) ?? new Uint8Array(0);
@@ -34,18 +34,18 @@ const ID_BYTES_MAX = 32;
 
 const shim = await buildShim({ isRecording: true });
 
-/** Sends messages `ID …ID;` to the topic `t`, and reports each that is acknowledged. */
+/** Sends messages of the form `ID …ID;` to the topic `t`, and reports each acknowledgement. */
 type Load = (port: number, onAcknowledged: (id: string) => void) => Promise<void>;
 
 const manyPartitions: Load = async (port, onAcknowledged) => {
-  assert.equal(await askOnce(port, `REGISTER t partitions=${PARTITIONS}`), "OK");
+  assert.equal(await requestOnce(port, `REGISTER t partitions=${PARTITIONS}`), "OK");
   const load = new NumberedLoad(port, "t", { partitions: PARTITIONS, onAcknowledged });
   await load.run(() => load.acknowledged > MESSAGES * testEffort());
 };
 
-/** Its commits skip the journal, write the last block again, and wait for each other. */
-const longMessages: Load = async (port, onAcknowledged) => {
-  assert.equal(await askOnce(port, "REGISTER t"), "OK");
+/** A load whose commits bypass the journal, rewrite the last block, and wait for each other. */
+const largeMessages: Load = async (port, onAcknowledged) => {
+  assert.equal(await requestOnce(port, "REGISTER t"), "OK");
   await Promise.all(Array.from({ length: 5 }, async (_, writer) => {
     const client = await RawClient.connect(port);
     for (let number = 0; number < LONG_MESSAGES * testEffort(); number++) {
@@ -62,18 +62,18 @@ async function checkSynced(backend: Record<string, string>, load: Load, folder: 
   assert(shim.ok);
   const record = `${folder}/record`;
   const environment = { ...backend, ...recordedEnvironment({ shim: shim.path, record }) };
-  /** How long the record was when the client got the answer, by message. */
+  /** By message: the length of the I/O trace when the client received the acknowledgement. */
   const acknowledged = new Map<string, number>();
   await withCluster(environment, async ({ clientPorts: [port], nodes: [node] }) => {
     await load(port!, (id) => acknowledged.set(id, recordedBytes(record)));
     await node!.kill();
   }, { nodes: 1 });
   const files = new DurableFiles();
-  /** Where the record says that the first and the last bytes of a message are durable. */
+  /** The trace positions at which the first and the last bytes of each message became durable. */
   const durable = new Map<string, number>();
-  /** The record has Deno's own caches, too, which may be very long. */
+  /** Files that contain messages. The trace also covers Deno's caches, which may be very large. */
   const withMessages = new Set<number>();
-  for (const { file, writes, position } of new KernelRecord(record).next().syncs) {
+  for (const { file, writes, position } of new IoTrace(record).next().syncs) {
     for (const { fileOffset, bytes } of writes) {
       for (const end of endsIn(files.write(file, fileOffset, bytes))) {
         if (!durable.has(end)) durable.set(end, position);
@@ -92,11 +92,11 @@ function endsIn(bytes: Uint8Array): string[] {
   return new TextDecoder("latin1").decode(bytes).match(/t\/\d+:\d+[ ;]/g) ?? [];
 }
 
-const LOADS = { "many partitions": manyPartitions, "long messages": longMessages };
+const LOADS = { "many partitions": manyPartitions, "long messages": largeMessages };
 
 for (const [name, load] of Object.entries(LOADS)) {
   await testOnBackends(
-    `A node acknowledges only what the kernel was told to sync, with ${name}`,
+    `A node acknowledges a write only after it is synced, with ${name}`,
     (backend) => inFolder((folder) => checkSynced(backend, load, folder)),
     shim.ok ? null : shim.reason,
   );

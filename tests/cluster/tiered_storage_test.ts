@@ -1,6 +1,6 @@
 /**
- * Old data with real processes and a real client: it leaves the disks, is read from the bucket, also after a restore,
- * and comes back.
+ * Tests tiered storage with real processes and a real client. Segments are offloaded, read from the bucket before and
+ * after a restore, and rehydrated.
  *
  * @module
  */
@@ -10,10 +10,10 @@ import type { Cluster } from "../../server/protocols/http/api.ts";
 import { skippable, startS3Server, whyNoS3Server, whyNotInstalled } from "../helpers/world/mod.ts";
 import { kcat } from "./kcat.ts";
 import {
-  askHttp,
-  askOnce,
   killAll,
   loseAllDisks,
+  requestHttp,
+  requestOnce,
   type RunningCluster,
   stateOf,
   stepsOf,
@@ -24,12 +24,12 @@ import {
 
 const QUICK = { WALRUS_BACKUP_INTERVAL_MS: "1000", WALRUS_MONITOR_CHECK_MS: "500" };
 const PARTITIONS = 3;
-/** Four segments and more of each partition. */
+/** Enough data for at least four segments per partition. */
 const LINES = Array.from({ length: 7000 }, (_, at) => `${at} `.padEnd(1000, `${at % 7}`));
 const noKcat = whyNotInstalled("kcat");
 
 async function tieredStorageOf({ clientPorts }: RunningCluster): Promise<string> {
-  return (await askHttp<Cluster>(clientPorts[0]!, "GET /v1/cluster")).tieredStorage.join("\n");
+  return (await requestHttp<Cluster>(clientPorts[0]!, "GET /v1/cluster")).tieredStorage.join("\n");
 }
 
 async function mustReadAll(port: number): Promise<void> {
@@ -48,9 +48,9 @@ async function thereAndBack(
 ): Promise<void> {
   const step = stepsOf(t), [port, second, third] = running.clientPorts as [number, number, number];
   let middleMs = 0;
-  await step("segments leave the disks", async () => {
+  await step("segments are offloaded", async () => {
     const settings = `partitions=${PARTITIONS} segment_bytes=1500000 local_retention_bytes=0`;
-    assert.equal(await askOnce(port, `REGISTER old ${settings}`), "OK");
+    assert.equal(await requestOnce(port, `REGISTER old ${settings}`), "OK");
     for (const lines of [LINES.slice(0, 1000), LINES.slice(1000)]) {
       middleMs = Date.now();
       for (let partition = 0; partition < PARTITIONS; partition++) {
@@ -68,26 +68,26 @@ async function thereAndBack(
     });
     assert.match(await tieredStorageOf(running), /segments .* are only in the bucket/);
   });
-  await step("kcat reads from offset 0, and finds a time", async () => {
+  await step("kcat reads from offset 0, and seeks by timestamp", async () => {
     await mustReadAll(second);
     assert.deepEqual(await kcat(port, ["-Q", "-t", `old:1:${middleMs}`]), ["old [1] offset 1000"]);
   });
-  await step("so do text clients and HTTP", async () => {
-    assert.equal(await askOnce(third, "GET old/2"), `OK ${LINES[0]}`);
+  await step("text and HTTP clients read offloaded segments", async () => {
+    assert.equal(await requestOnce(third, "GET old/2"), `OK ${LINES[0]}`);
     const request = "GET /v1/topics/old/messages?partition=1&offset=1234&count=1";
-    const { messages } = await askHttp<{ messages: { value: string }[] }>(port, request);
+    const { messages } = await requestHttp<{ messages: { value: string }[] }>(port, request);
     assert.equal(messages[0]!.value, LINES[1234]);
   });
-  await step("a restore serves without a download, and the old folder may go", async () => {
+  await step("a restore serves without a download, and the old prefix can be deleted", async () => {
     const { dataDir, environment = {} } = running.nodes[0]!.options;
     const restore = (...flags: string[]) =>
       walrus(["restore", "--from", environment["WALRUS_BUCKET"]!, ...flags], environment);
     await until("the backup has all", async () => /21,000/.test((await restore("--dry-run")).out));
-    const { id } = await askHttp<Cluster>(port, "GET /v1/cluster");
+    const { id } = await requestHttp<Cluster>(port, "GET /v1/cluster");
     await loseAllDisks(running);
     const { code, error, out } = await restore("--data-dir", dataDir, "--download", "needed");
     assert.equal(code, 0, out + error);
-    assert.match(out, /MB of older messages stay in the bucket/);
+    assert.match(out, /MB of older messages remain in the bucket/);
     await running.restart();
     await mustReadAll(third);
     await until(
@@ -97,8 +97,8 @@ async function thereAndBack(
     assert.match(await tieredStorageOf(running), /segments .* are only in the bucket/);
     await removeFolder?.(id);
   });
-  await step("without the limit they come back", async () => {
-    assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
+  await step("segments are rehydrated after the local limit is removed", async () => {
+    assert.equal(await requestOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
     await until(
       "check says so",
       async () => /^all segments have local replicas/m.test(await tieredStorageOf(running)),

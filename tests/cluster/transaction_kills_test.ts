@@ -1,8 +1,8 @@
 /**
- * Copiers read, write and commit in transactions, and abort some, while nodes and copiers are killed, networks split and
- * disks hang. librdkafka speaks the old protocol, Java the new one, and the TypeScript client HTTP.
- * After one of the faults all disks are lost, and the cluster is restored from its backup. The copiers live on.
- * `WALRUS_TEST_EFFORT=20` makes it ten minutes.
+ * Copiers run consume-transform-produce transactions and abort some of them, while nodes and copiers are killed, the
+ * network is partitioned, and disks hang. librdkafka uses the old transaction protocol, Java the new one, and the
+ * TypeScript client HTTP. After one of the faults all disks are lost, and the cluster is restored from its backup while
+ * the copiers keep running. With `WALRUS_TEST_EFFORT=20` the test runs for ten minutes.
  *
  * @module
  */
@@ -10,7 +10,7 @@
 import assert from "node:assert/strict";
 import { OutcomeUnknownError, WalrusClient } from "../../client/mod.ts";
 import { Copies } from "../checkers/copies.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import {
   FaultyVolume,
   inFolder,
@@ -41,22 +41,22 @@ import {
 } from "./mod.ts";
 
 const INPUT_PARTITIONS = 4;
-/** The topics that Kafka's clients copy to, and those of the TypeScript client. */
+/** The output topics of the Kafka clients and of the TypeScript client. */
 const OUTPUTS = { kafka: ["left", "right"], http: ["up", "down"] } as const;
 const OUTPUT_PARTITIONS = 2;
 const TIMEOUT_MS = 10_000;
-/** After the last fault, the stable end moves on within a transaction's timeout and this time. */
+/** After the last fault, the last stable offset must advance within the transaction timeout plus this time. */
 const GRACE_MS = 20_000;
-/** Each partition of the input gets so many messages, so often. */
+/** The produce rate of each input partition. */
 const FEED = { messages: 5, everyMs: 100 };
-/** How many messages are copied between two faults. */
+/** Number of messages to copy between two faults. */
 const BETWEEN_FAULTS = 200;
-/** Every other fault ends after this time at the latest, while the cluster is still reacting to it. */
+/** Maximum duration of every other fault, so that it ends while the cluster is still reacting to it. */
 const SHORT_FAULT_MS = 3000;
-/** From the first question of the backup to its last answer, also on a slow machine with faults. */
+/** Maximum duration of the backup's offset survey, even on a slow host with faults. */
 const ROUND_MS_MAX = 30_000;
 const VOLUME_MIB = 384;
-/** Rollovers happen all the time: segments are small, and a node that returns soon gets its share to lead. */
+/** Causes constant rollovers: segments are small, and a restarted node soon regains leadership. */
 const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: "1000",
   WALRUS_MONITOR_CHECK_MS: "500",
@@ -65,7 +65,7 @@ const ENVIRONMENT = {
 };
 const JAVA = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
-/** Begins a fault of a node, and returns what ends it. */
+/** Injects a fault into a node, and returns a function that heals it. */
 type Fault = (nodeId: number) => Promise<() => Promise<unknown>>;
 
 function nothingSeen() {
@@ -76,17 +76,17 @@ function nothingSeen() {
   };
 }
 
-/** The clients, and what they tell. */
+/** Runs the clients, and records their reports. */
 class Clients {
-  /** What each reader has seen. */
+  /** The copies that each consumer has read. */
   seen = nothingSeen();
   readonly outcomes = {
     kafka: new Map<string, "committed" | "aborted">(),
     http: new Map<string, "committed" | "aborted">(),
   };
-  /** How often each client has told what. */
+  /** Number of reports, by client and kind. */
   readonly told: Map<string, number> = new Map();
-  /** When each outcome was told, milliseconds since 1970. */
+  /** The time at which each outcome was reported, in epoch milliseconds. */
   readonly #toldMs: Map<string, number> = new Map();
   readonly #errors: string[] = [];
   readonly #addresses: string;
@@ -98,7 +98,7 @@ class Clients {
   readonly #fed: Promise<void>;
   readonly #tasks: Promise<void>[] = [];
 
-  /** `classes`: the folder with the compiled Java copier. */
+  /** `classes` is the directory with the compiled Java copier. */
   constructor(addresses: string, classes: string) {
     this.#addresses = addresses;
     this.#fed = this.#withClient((client) => this.#feed(client));
@@ -107,12 +107,12 @@ class Clients {
     this.#tasks.push(
       this.#keepRunning("librdkafka", this.#python("copy", "librdkafka", `${TIMEOUT_MS}`)),
       this.#keepRunning("java", [...java, "java", `${TIMEOUT_MS}`]),
-      // Both read all partitions, so they come in each other's way.
+      // Both copiers read all partitions, so their transactions conflict.
       ...[1, 2].map(() => this.#withClient((client) => this.#copy(client))),
     );
   }
 
-  /** They read from the beginning. */
+  /** Starts the consumers at the log start offset. */
   startReaders(): void {
     this.#reading = new AbortController();
     this.#reader = startProgram(this.#python("read"), ([what, topic, ...copy]) => {
@@ -125,7 +125,7 @@ class Clients {
     );
   }
 
-  /** The cluster is lost. With it go the last commits, and some of what the readers have seen. */
+  /** Handles the loss of the cluster. The last commits are lost, including some copies that consumers have read. */
   async onLoss(): Promise<void> {
     this.#reading.abort();
     await this.#reader.kill("SIGKILL");
@@ -133,7 +133,7 @@ class Clients {
     this.seen = nothingSeen();
   }
 
-  /** Commits that were told after this time may be lost. */
+  /** Discards the commits that were reported after `ms`, because the restore may have lost them. */
   forgetCommitsAfter(ms: number): void {
     for (const outcomes of Object.values(this.outcomes)) {
       for (const [attempt, outcome] of outcomes) {
@@ -157,7 +157,7 @@ class Clients {
     await client.close();
   }
 
-  /** A message is known by its place, so it doesn't matter which of them are stored. */
+  /** Produces input. Messages are identified by partition and offset, so failed appends don't matter. */
   async #feed(client: WalrusClient): Promise<void> {
     const messages = Array.from({ length: FEED.messages }, () => "original");
     await Promise.all(Array.from({ length: INPUT_PARTITIONS }, async (_, partition) => {
@@ -217,12 +217,12 @@ class Clients {
     });
   }
 
-  /** It is started again, with the same transactional id. */
+  /** Kills a copier, and restarts it with the same transactional id. */
   async killCopier(round: number): Promise<void> {
     await [...this.#copiers.values()][round % this.#copiers.size]!.kill("SIGKILL");
   }
 
-  /** Leaves a transaction open in all partitions that Kafka's clients copy to. Only its timeout ends it. */
+  /** Leaves a transaction open in all output partitions of the Kafka clients. Only its timeout aborts it. */
   async abandon(): Promise<void> {
     await until("a transaction is abandoned", async () => {
       let isDone = false;
@@ -232,7 +232,7 @@ class Clients {
     });
   }
 
-  /** Waits until each reader has seen so many copies. `goalOf` gets how many it has seen now. */
+  /** Waits until each consumer has read `goalOf(count)` copies, where `count` is its current number. */
   async untilSeen(goalOf: (count: number) => number, when: string): Promise<void> {
     const readers = Object.entries(this.seen);
     const goals = readers.map(([, { count }]) => goalOf(count));
@@ -267,7 +267,7 @@ class Clients {
   }
 }
 
-/** The node that coordinates, or the one that leads a partition of the output. */
+/** Selects the node to fail: the coordinator, or the leader of an output partition. */
 async function victimOf(round: number, { clientPorts }: RunningCluster): Promise<number> {
   const topics = Object.values(OUTPUTS).flat();
   const partition = `${topics[Math.floor(Math.random() * topics.length)]}/0`;
@@ -294,7 +294,7 @@ async function injectFaults(
   let isRestored = false;
   for (const round of withinTime(seedsFrom(0), budget)) {
     await clients.untilSeen(more, "with all nodes");
-    // Each kind hits the coordinator first, and a leader the next time.
+    // Each kind of fault hits the coordinator first, and a leader the next time.
     const victim = await victimOf(Math.floor(round / faults.length), running);
     const end = await faults[round % faults.length]!(victim);
     try {
@@ -310,8 +310,8 @@ async function injectFaults(
   if (!isRestored) await restoreAll(running, clients);
 }
 
-/** The backup shows each committed copy in both topics, and no other one. */
-async function assertWholeInBackup({ nodes }: RunningCluster): Promise<void> {
+/** Checks that the backup has each committed copy in both topics, and no other copies. */
+async function assertAtomicInBackup({ nodes }: RunningCluster): Promise<void> {
   const from = nodes[0]!.options.environment!["WALRUS_BUCKET"]!;
   const [left, right] = await Promise.all(OUTPUTS.kafka.map(async (topic) => {
     return (await walrus(["dump", topic, "--from", from])).out.split("\n").slice(0, -1).sort();
@@ -324,7 +324,7 @@ async function assertWholeInBackup({ nodes }: RunningCluster): Promise<void> {
 async function restoreAll(running: RunningCluster, clients: Clients): Promise<true> {
   await loseAllDisks(running);
   await clients.onLoss();
-  await assertWholeInBackup(running);
+  await assertAtomicInBackup(running);
   const restorePointMs = await restoreFirstNode(running);
   clients.forgetCommitsAfter(restorePointMs - ROUND_MS_MAX);
   await running.restart();
@@ -333,7 +333,7 @@ async function restoreAll(running: RunningCluster, clients: Clients): Promise<tr
   return true;
 }
 
-/** The last fault: a producer is gone for good, and a majority is killed. Returns how long its readers wait after that. */
+/** Abandons a transaction and kills a majority. Returns how long the consumers were blocked afterwards. */
 async function lastFault(running: RunningCluster, clients: Clients): Promise<number> {
   await clients.abandon();
   const coordinator = await victimOf(0, running);
@@ -377,7 +377,7 @@ async function copyUnderFaults(
   running: RunningCluster,
   faults: readonly Fault[],
 ): Promise<void> {
-  await using client = await WalrusClient.connect(running.cluster.addresses, PATIENT);
+  await using client = await WalrusClient.connect(running.cluster.addresses, LONG_TIMEOUT);
   await client.register("input", { partitions: INPUT_PARTITIONS });
   for (const topic of Object.values(OUTPUTS).flat()) {
     await client.register(topic, { partitions: OUTPUT_PARTITIONS });
@@ -403,17 +403,20 @@ async function copyUnderFaults(
   }
   for (const [reader, copies] of Object.entries(clients.seen)) {
     const outcomes = clients.outcomes[reader.includes("HTTP") ? "http" : "kafka"];
-    await t.step(`${reader} sees each of ${places.length} messages once, in both topics`, () => {
+    await t.step(`${reader} reads each of ${places.length} messages once, in both topics`, () => {
       assert.deepEqual(copies.check(places, outcomes).slice(0, 10), []);
     });
   }
-  await t.step(`The stable end moved on ${Math.round(waitMs)} ms after the last fault`, () => {
-    // The short run shares its machine with other tests.
-    if (testEffort() > 1) assert.ok(waitMs <= TIMEOUT_MS + GRACE_MS);
-  });
+  await t.step(
+    `The last stable offset advanced ${Math.round(waitMs)} ms after the last fault`,
+    () => {
+      // The short run shares its host with other tests, so it doesn't assert the bound.
+      if (testEffort() > 1) assert.ok(waitMs <= TIMEOUT_MS + GRACE_MS);
+    },
+  );
 }
 
-/** Calls `work` with so many volumes. */
+/** Calls `work` with `count` new volumes. */
 function withVolumes(count: number, work: (all: FaultyVolume[]) => Promise<void>): Promise<void> {
   if (count === 0) return work([]);
   return FaultyVolume.with(
@@ -438,7 +441,7 @@ const FAULTS = ["kills", ...canSplit ? ["split networks"] : [], ...canHang ? ["h
 
 Deno.test({
   ...skippable(
-    `Transactions copy each message exactly once, in spite of ${FAULTS.join(", ")}, and a restore`,
+    `Transactions copy each message exactly once, despite ${FAULTS.join(", ")}, and a restore`,
     whyNotInstalled("java", "javac") ?? await whyNoClient("python") ?? await whyNoClient("java"),
   ),
   fn: (t) =>
@@ -449,7 +452,7 @@ Deno.test({
             { ...ENVIRONMENT, WALRUS_BUCKET: `file://${bucket}` },
             (running) => copyUnderFaults(t, running, faultsOf(running, { network, volumes })),
             {
-              ...network && { placeOf: network.placeOf, clientPorts: network.clientPorts },
+              ...network && { namespaceOf: network.namespaceOf, clientPorts: network.clientPorts },
               ...canHang && { dataDirOf: (id: number) => `${volumes[id - 1]!.path}/node` },
             },
           );

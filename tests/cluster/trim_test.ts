@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import {
-  askHttp,
-  askOnce,
   loadTopics,
   pause,
   registerTopics,
+  requestHttp,
+  requestOnce,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
@@ -20,14 +20,14 @@ const ENVIRONMENT = {
 };
 
 async function put(port: number, topic: string, values: readonly string[]): Promise<void> {
-  for (const value of values) assert.equal(await askOnce(port, `PUT ${topic} ${value}`), "OK");
+  for (const value of values) assert.equal(await requestOnce(port, `PUT ${topic} ${value}`), "OK");
 }
 
 function numbered(from: number, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `entry-${from + i}`);
 }
 
-/** Waits until no node has more than so many replicas. Only the leader has a replica of an empty open segment. */
+/** Waits until no node has more than `segments` replicas. Only the leader has a replica of an empty open segment. */
 async function untilHeld(ports: readonly number[], segments: number): Promise<void> {
   await until(`no node holds more than ${segments} segments`, async () => {
     const held = await Promise.all(
@@ -37,19 +37,19 @@ async function untilHeld(ports: readonly number[], segments: number): Promise<vo
   });
 }
 
-Deno.test("Deleted messages are gone on all nodes, and the shared cursor continues after them", async () => {
+Deno.test("Deleted messages are removed from all nodes, and the shared cursor skips them", async () => {
   await withCluster(ENVIRONMENT, async ({ nodes, clientPorts, restart }) => {
     const [port, other, third] = clientPorts as [number, number, number];
     await registerTopics(port, ["t"]);
     await put(port, "t", numbered(0, 25));
-    assert.equal(await askOnce(other, "GET t"), "OK entry-0");
+    assert.equal(await requestOnce(other, "GET t"), "OK entry-0");
     await nodes[2]!.stop({ timeoutMs: STOP_TIMEOUT_MS });
     const deleteBefore = (offset: number) =>
-      askHttp(other, `DELETE /v1/topics/t/messages?before=${offset}`);
+      requestHttp(other, `DELETE /v1/topics/t/messages?before=${offset}`);
     await deleteBefore(19);
-    await deleteBefore(19); // a second time has no effect
+    await deleteBefore(19); // idempotent
     await until("all nodes know it", async () => (await stateOf(port, "t")).first_offset === 19);
-    // A node that was down meanwhile deletes its replicas, too.
+    // A node that was down during the deletion also deletes its replicas.
     await restart();
     const state = await stateOf(third, "t");
     assert.equal(state.first_offset, 19);
@@ -57,32 +57,32 @@ Deno.test("Deleted messages are gone on all nodes, and the shared cursor continu
     assert.ok(first >= 2);
     await untilHeld(clientPorts, Object.keys(state.segments).length);
     for (let i = 19; i < 25; i++) {
-      assert.equal(await askOnce(clientPorts[i % 3]!, "GET t"), `OK entry-${i}`);
+      assert.equal(await requestOnce(clientPorts[i % 3]!, "GET t"), `OK entry-${i}`);
     }
-    assert.equal(await askOnce(port, "GET t"), "EMPTY");
+    assert.equal(await requestOnce(port, "GET t"), "EMPTY");
     await assert.rejects(deleteBefore(26), /26 exceeds the high watermark 25/);
     await deleteBefore(25);
     await put(port, "t", ["more"]);
-    assert.equal(await askOnce(other, "GET t"), "OK more");
+    assert.equal(await requestOnce(other, "GET t"), "OK more");
   });
 });
 
-Deno.test("A topic can be deleted under load, and a new topic of the same name starts empty, also after restarts", async () => {
+Deno.test("A topic can be deleted under load, and a recreated topic starts empty, even after restarts", async () => {
   await withCluster(ENVIRONMENT, async ({ nodes, clientPorts, restart }) => {
     const [port, other] = clientPorts as [number, number];
     const shape = { writersPerTopic: 2, valueBytes: 100 };
     const { history, load } = await loadTopics(clientPorts, ["gone", "stays"], shape);
     await untilAcknowledged(history, 300);
-    await askHttp(other, "DELETE /v1/topics/gone");
+    await requestHttp(other, "DELETE /v1/topics/gone");
     const isRefused = () => load.errors.some((error) => error.startsWith("ERR unknown topic gone"));
     await until("its writers are refused", isRefused);
     await load.stop();
     const unexpected = load.errors.filter((error) =>
-      !/^ERR (unknown topic gone|outcome unknown: gone\/\d+ was taken from its leader)/.test(error)
+      !/^ERR (unknown topic gone|outcome unknown: the leader abandoned gone\/\d+ )/.test(error)
     );
     assert.deepEqual([...new Set(unexpected)], []);
-    assert.match(await askOnce(port, "GET gone"), /^ERR unknown topic gone/);
-    await assert.rejects(askHttp(port, "DELETE /v1/topics/gone"), /unknown topic gone/);
+    assert.match(await requestOnce(port, "GET gone"), /^ERR unknown topic gone/);
+    await assert.rejects(requestHttp(port, "DELETE /v1/topics/gone"), /unknown topic gone/);
     const { segments } = await stateOf(port, "stays");
     await untilHeld(clientPorts, Object.keys(segments).length);
 
@@ -90,30 +90,37 @@ Deno.test("A topic can be deleted under load, and a new topic of the same name s
     await put(other, "gone", ["new"]);
     for (const node of nodes) await node.kill();
     await restart();
-    await until("it is read", async () => await askOnce(port, "GET gone") === "OK new");
-    assert.equal(await askOnce(other, "GET gone"), "EMPTY");
+    await until("it is read", async () => await requestOnce(port, "GET gone") === "OK new");
+    assert.equal(await requestOnce(other, "GET gone"), "EMPTY");
   });
 });
 
-Deno.test("A topic keeps what its retention says and little more, and the disk space is freed", async () => {
+Deno.test("A topic retains little more than its retention limit, and the disk space is freed", async () => {
   await withCluster(ENVIRONMENT, async ({ clientPorts }) => {
     const [port, other] = clientPorts as [number, number];
-    assert.equal(await askOnce(port, "REGISTER kept retention_entries=15"), "OK");
-    assert.equal(await askOnce(port, "REGISTER kept"), "OK", "without settings nothing changes");
+    assert.equal(await requestOnce(port, "REGISTER kept retention_entries=15"), "OK");
+    assert.equal(
+      await requestOnce(port, "REGISTER kept"),
+      "OK",
+      "without settings nothing changes",
+    );
     await put(port, "kept", numbered(0, 60));
-    // 60 entries in segments of 10: with the open one empty, two sealed ones hold the last 15.
+    // 60 messages in segments of 10. The open segment is empty, so two sealed segments hold the last 15.
     await until("it is trimmed", async () => (await stateOf(port, "kept")).first_offset === 40);
     await pause(1000);
     assert.equal((await stateOf(other, "kept")).first_offset, 40);
     await untilHeld(clientPorts, 3);
-    assert.equal(await askOnce(other, "GET kept"), "OK entry-40");
+    assert.equal(await requestOnce(other, "GET kept"), "OK entry-40");
 
-    assert.equal(await askOnce(other, "REGISTER kept retention_entries=0 retention_ms=1"), "OK");
+    assert.equal(
+      await requestOnce(other, "REGISTER kept retention_entries=0 retention_ms=1"),
+      "OK",
+    );
     await until("all sealed segments are trimmed", async () => {
       return (await stateOf(port, "kept")).first_offset === 60;
     });
     assert.match(
-      await askOnce(port, "REGISTER kept retention_ms=x"),
+      await requestOnce(port, "REGISTER kept retention_ms=x"),
       /^ERR invalid value "x" for retention\.ms/,
     );
   });

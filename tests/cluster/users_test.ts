@@ -3,7 +3,7 @@ import { readOwnerToken } from "../../cli/common/mod.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { AclBinding, TopicPage } from "../../server/protocols/http/api.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { READY_TIMEOUT_MS, stepsOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
@@ -14,7 +14,7 @@ const USE: readonly AclBinding[] = [
   { operation: "write", ...TOPICS },
 ];
 
-Deno.test("An open cluster gets users without an interruption, and its audit log says who did it", async () => {
+Deno.test("Authentication is enabled on an open cluster without downtime, and the audit log records who did it", async () => {
   await inFolder(async (folder) => {
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const dataDir = `${folder}/data`;
@@ -25,19 +25,19 @@ Deno.test("An open cluster gets users without an interruption, and its audit log
     try {
       await node.ready({ timeoutMs: READY_TIMEOUT_MS });
       const connect = (options = {}) =>
-        WalrusClient.connect(node.clientAddress, { ...PATIENT, ...options });
+        WalrusClient.connect(node.clientAddress, { ...LONG_TIMEOUT, ...options });
       await using old = await connect();
       await assert.rejects(
         connect({ user: "billing", password: "sesame" }),
-        /no users and no password.*connect without a login/,
+        /no users and no password.*connect without credentials/,
       );
       await using owner = await connect({ password: readOwnerToken(dataDir) });
       await old.register("logs");
 
-      // The steps in spec/OPERATIONS.md, with clients at work.
+      // Follows the steps of the security guide while clients are active.
       await assert.rejects(
         usersBy(old).setPassword("mallory", "x"),
-        /the first user is made at a node itself/,
+        /the first user must be created on a node's host/,
       );
       await usersBy(owner).grant("anonymous", USE);
       await usersBy(owner).setPassword("billing", "sesame");
@@ -53,10 +53,10 @@ Deno.test("An open cluster gets users without an interruption, and its audit log
       await billing.put("logs", "still there");
       await assert.rejects(
         billing.http("DELETE /v1/topics/logs"),
-        /billing may not delete topic logs.*grant/,
+        /billing is not authorized to delete topic logs.*grant/,
       );
 
-      // A new password counts for open connections, too.
+      // A password change also applies to open connections.
       await usersBy(owner).setPassword("billing", "open");
       await until("it is logged out", () => billing.put("logs", "x").then(() => false, () => true));
 
@@ -64,21 +64,21 @@ Deno.test("An open cluster gets users without an interruption, and its audit log
         .map((line) => JSON.parse(line));
       const logins = lines.filter(({ message }) => message === "log in");
       assert.deepEqual([...new Set(logins.map(({ result, user }) => `${user} ${result}`))], [
-        "@local done",
-        "billing done",
+        "@local success",
+        "billing success",
       ]);
       const changes = lines.filter((line) => !logins.includes(line));
       assert.deepEqual(
-        changes.map(({ message, result, user, what }) => [user, message, what, result]),
+        changes.map(({ message, resource, result, user }) => [user, message, resource, result]),
         [
-          ["anonymous", "create topic", "logs", "done"],
-          ["anonymous", "change user", "mallory", "not done"],
-          ["@local", "grant", "anonymous", "done"],
-          ["@local", "change user", "billing", "done"],
-          ["@local", "grant", "billing", "done"],
-          ["@local", "revoke", "anonymous", "done"],
-          ["billing", "delete topic", "logs", "not done"],
-          ["@local", "change user", "billing", "done"],
+          ["anonymous", "create topic", "logs", "success"],
+          ["anonymous", "alter user", "mallory", "failure"],
+          ["@local", "grant", "anonymous", "success"],
+          ["@local", "alter user", "billing", "success"],
+          ["@local", "grant", "billing", "success"],
+          ["@local", "revoke", "anonymous", "success"],
+          ["billing", "delete topic", "logs", "failure"],
+          ["@local", "alter user", "billing", "success"],
         ],
       );
       assert.equal(lines[0].client, "unix:0");
@@ -93,17 +93,20 @@ const LOGS: readonly AclBinding[] = (["read", "write"] as const).map((operation)
   { operation, resource: "topic", name: "logs*" }
 ));
 
-/** For `METRICS`. */
+/** The ACL that `METRICS` requires. */
 const DESCRIBE: AclBinding = { operation: "describe", resource: "cluster", name: "" };
 
-/** What a client with these options may do at a node: "done", or the error. */
+/** Sends a request to a node with these client options. Returns "done" or the error. */
 async function tryAt(
   port: number,
   login: { user?: string; password?: string },
   use = (client: WalrusClient): Promise<unknown> => client.fetch("logs", 0),
 ): Promise<string> {
   try {
-    await using client = await WalrusClient.connect(`127.0.0.1:${port}`, { ...PATIENT, ...login });
+    await using client = await WalrusClient.connect(`127.0.0.1:${port}`, {
+      ...LONG_TIMEOUT,
+      ...login,
+    });
     await use(client);
     return "done";
   } catch (error) {
@@ -111,62 +114,75 @@ async function tryAt(
   }
 }
 
-Deno.test("Users and their rights hold on all nodes, and on open connections", async (t) => {
+Deno.test("Users and ACLs apply on all nodes, including open connections", async (t) => {
   const step = stepsOf(t);
   await withCluster({}, async ({ clientPorts, nodes, restart }) => {
     const alice = { user: "alice", password: "two words" };
     const [first, second, third] = clientPorts as [number, number, number];
     const token = readOwnerToken(nodes[0]!.options.dataDir);
-    await using anybody = await WalrusClient.connect(`127.0.0.1:${second}`, PATIENT);
+    await using anybody = await WalrusClient.connect(`127.0.0.1:${second}`, LONG_TIMEOUT);
 
     await step(
-      "An open cluster serves everybody, but its first user is made by its owner",
+      "An open cluster serves all clients, but creating the first user requires the owner token",
       async () => {
         await anybody.register("logs");
         await anybody.put("logs", "open");
         await assert.rejects(
           usersBy(anybody).setPassword("mallory", "secret"),
-          /made at a node itself/,
+          /must be created on a node's host/,
         );
         await using owner = await WalrusClient.connect(`127.0.0.1:${first}`, {
-          ...PATIENT,
+          ...LONG_TIMEOUT,
           password: token,
         });
         await usersBy(owner).setPassword(alice.user, alice.password);
         await usersBy(owner).grant(alice.user, [...LOGS, DESCRIBE]);
-        assert.match(await tryAt(second, { password: token }), /wrong password/, "it is node 1's");
+        assert.match(
+          await tryAt(second, { password: token }),
+          /invalid username or password/,
+          "it is node 1's",
+        );
       },
     );
 
-    await step("Without a login nothing is served any more, whatever was open", async () => {
+    await step("Unauthenticated clients are rejected, even on open connections", async () => {
       for (const port of clientPorts) {
         await until("it is refused", async () => /password required/.test(await tryAt(port, {})));
       }
       await assert.rejects(anybody.fetch("logs", 0), /password required/);
     });
 
-    await using client = await WalrusClient.connect(`127.0.0.1:${third}`, { ...PATIENT, ...alice });
-    await step("A user may do what it was granted, and nothing else", async () => {
+    await using client = await WalrusClient.connect(`127.0.0.1:${third}`, {
+      ...LONG_TIMEOUT,
+      ...alice,
+    });
+    await step("A user is authorized only for what its ACLs allow", async () => {
       for (const port of clientPorts) assert.equal(await tryAt(port, alice), "done");
       await client.put("logs", "by alice");
-      await assert.rejects(client.register("logs2"), /alice may not create topic logs2/);
-      await assert.rejects(usersBy(client).list(), /alice may not alter the cluster/);
+      await assert.rejects(
+        client.register("logs2"),
+        /alice is not authorized to create topic logs2/,
+      );
+      await assert.rejects(usersBy(client).list(), /alice is not authorized to alter the cluster/);
       assert.deepEqual(
         (await client.http<TopicPage>("GET /v1/topics")).topics.map(({ name }) => name),
         ["logs"],
       );
     });
 
-    await step("A revoked right is gone on an open connection of another node", async () => {
+    await step("Revoking an ACL affects an open connection on another node", async () => {
       await using owner = await WalrusClient.connect(`127.0.0.1:${first}`, {
-        ...PATIENT,
+        ...LONG_TIMEOUT,
         password: token,
       });
       await usersBy(owner).revoke(alice.user, LOGS.filter(({ operation }) => operation === "read"));
       await until(
         "alice can't read",
         () =>
-          client.fetch("logs", 0).then(() => false, ({ message }) => /may not read/.test(message)),
+          client.fetch("logs", 0).then(
+            () => false,
+            ({ message }) => /not authorized to read/.test(message),
+          ),
       );
       await client.put("logs", "still by alice");
       await usersBy(owner).setPassword(alice.user, "another");
@@ -174,10 +190,10 @@ Deno.test("Users and their rights hold on all nodes, and on open connections", a
         "alice is logged out",
         () => client.put("logs", "not by alice").then(() => false, () => true),
       );
-      assert.match(await tryAt(third, alice), /wrong password/);
+      assert.match(await tryAt(third, alice), /invalid username or password/);
     });
 
-    await step("After a restart nobody gets in without a login", async () => {
+    await step("Authentication is still required after a restart", async () => {
       for (const node of nodes) node.signal("SIGKILL");
       await Promise.all(nodes.map((node) => node.exit));
       await restart();

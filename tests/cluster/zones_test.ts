@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Cluster } from "../../server/protocols/http/api.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
-import { askOnce, nodesOf, until, withCluster } from "./mod.ts";
-import { askHttp } from "./reports.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
+import { nodesOf, requestOnce, until, withCluster } from "./mod.ts";
+import { requestHttp } from "./reports.ts";
 
 const ZONES = "aabbcc";
 const PARTITIONS = 12;
 const ENVIRONMENT = { WALRUS_MONITOR_CHECK_MS: "500", WALRUS_REPAIR_AFTER_MS: "3000" };
 
-Deno.test("Six nodes in three zones serve all partitions while one zone after the other is down", async () => {
+Deno.test("Six nodes in three zones serve all partitions while any one zone is down", async () => {
   await withCluster(ENVIRONMENT, async ({ clientPorts, cluster, nodes, restart }) => {
-    const overview = (port: number) => askHttp<Cluster>(port, "GET /v1/cluster");
+    const overview = (port: number) => requestHttp<Cluster>(port, "GET /v1/cluster");
     const zoneCountsAt = async (port: number) =>
       (await overview(port)).segments.map(({ segments }) =>
         new Set(segments.at(-1)!.replicas.map((id) => ZONES[id - 1])).size
@@ -20,7 +20,7 @@ Deno.test("Six nodes in three zones serve all partitions while one zone after th
     assert.equal(listed.map(({ zone }) => zone).join(""), ZONES);
     assert.deepEqual([...new Set(listed.map(({ machine }) => machine))], [Deno.hostname()]);
     {
-      await using client = await WalrusClient.connect(cluster.addresses, PATIENT);
+      await using client = await WalrusClient.connect(cluster.addresses, LONG_TIMEOUT);
       await client.register("orders", { partitions: PARTITIONS });
     }
 
@@ -30,11 +30,11 @@ Deno.test("Six nodes in three zones serve all partitions while one zone after th
       for (let i = 0; i < PARTITIONS; i++) {
         await until(
           `partition ${i} accepts a message without zone ${zone}`,
-          async () => (await askOnce(port, `PUT orders/${i} without ${zone}`)).startsWith("OK"),
+          async () => (await requestOnce(port, `PUT orders/${i} without ${zone}`)).startsWith("OK"),
         );
       }
       await until(
-        "all open segments have left the zone",
+        "no open segment has a replica in the zone",
         async () => (await zoneCountsAt(port)).every((count) => count === 2),
       );
       await restart();

@@ -1,30 +1,30 @@
 /**
- * Runs tests of the web console in Chromium, without a window.
+ * Runs tests of the web console in headless Chromium.
  *
  * @module
  */
 
 import { type Browser, chromium, type Page } from "playwright-core";
 
-/** Names under which systems install it. */
+/** Executable names of Chromium on different systems. */
 const NAMES = ["chromium", "chromium-browser", "google-chrome"] as const;
-/** How long anything may take that the console does. Some test machines are eight times slower than others, and busy. */
-const PATIENCE_MS = 120_000;
+/** Timeout for any action in the console. Some test hosts are busy and eight times slower than others. */
+const WAIT_TIMEOUT_MS = 120_000;
 
 /** A running browser. */
 export interface TestBrowser {
-  /** Opens a tab. What goes wrong in it is in `problems`. */
+  /** Opens a tab. Its errors are collected in `problems`. */
   open(
     address: string,
     options?: { colorScheme?: "light" | "dark"; width?: number },
   ): Promise<Page>;
-  /** Errors in the pages' own scripts, and what their security policy forbade. */
+  /** Script errors and Content Security Policy violations of all pages. */
   readonly problems: readonly string[];
 }
 
-/** The path of a browser; `null`: none is installed. */
+/** Path of the browser, or `null` if none is installed. */
 export const BROWSER_PATH: string | null = findBrowser();
-/** For the names of tests that need a browser. */
+/** Suffix with the skip reason, for the names of tests that need a browser. */
 export const WHY_SKIPPED: string = BROWSER_PATH === null
   ? " (skipped: Chromium is not installed)"
   : "";
@@ -41,18 +41,18 @@ function findBrowser(): string | null {
   }) ?? null;
 }
 
-/** Starts a browser for a test, and always ends it. */
+/** Starts a browser for a test, and always closes it afterwards. */
 export async function withBrowser(test: (browser: TestBrowser) => Promise<void>): Promise<void> {
   const browser: Browser = await chromium.launch({
     executablePath: BROWSER_PATH!,
     args: [
-      // As root, as in many containers, Chromium has no sandbox.
+      // Chromium's sandbox doesn't work as root, which is common in containers.
       "--no-sandbox",
-      // For proxies.
+      // For the proxy tests.
       "--host-resolver-rules=MAP *.example.com 127.0.0.1",
       "--ignore-certificate-errors",
     ],
-    timeout: PATIENCE_MS,
+    timeout: WAIT_TIMEOUT_MS,
   });
   const problems: string[] = [];
   try {
@@ -60,7 +60,7 @@ export async function withBrowser(test: (browser: TestBrowser) => Promise<void>)
       problems,
       open: async (address, { colorScheme = "light", width = 1280 } = {}) => {
         const page = await browser.newPage({ colorScheme, viewport: { width, height: 800 } });
-        page.setDefaultTimeout(PATIENCE_MS);
+        page.setDefaultTimeout(WAIT_TIMEOUT_MS);
         page.on("pageerror", (error) => problems.push(`${error}`));
         page.on("console", (message) => {
           if (/Content.Security.Policy/.test(message.text())) problems.push(message.text());

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 
 /**
- * The web console in a real browser, on a real cluster: what people do with it every day.
+ * Tests everyday tasks in the web console, with a real browser and a real cluster.
  */
 
 import assert from "node:assert/strict";
@@ -9,7 +9,7 @@ import axe from "axe-core";
 import type { Page } from "playwright-core";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { openTransaction, type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -31,9 +31,9 @@ const PAGES = [
 ] as const;
 
 Deno.test({
-  name: `The console shows and changes a cluster in the browser${WHY_SKIPPED}`,
+  name: `The console displays and manages a cluster${WHY_SKIPPED}`,
   ignore: BROWSER_PATH === null,
-  // The browser's driver keeps its process and timers for a moment.
+  // Playwright's process and timers briefly outlive the test.
   sanitizeOps: false,
   sanitizeResources: false,
   fn: (t) =>
@@ -41,7 +41,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: `The console says how far the backup is, and what is wrong with it${WHY_SKIPPED}`,
+  name: `The console reports the backup's lag and problems${WHY_SKIPPED}`,
   ignore: BROWSER_PATH === null,
   sanitizeOps: false,
   sanitizeResources: false,
@@ -52,10 +52,12 @@ Deno.test({
         withBrowser(async (browser) => {
           const page = await browser.open(`http://127.0.0.1:${port}/`);
           await page.getByRole("link", { name: "Cluster" }).click();
-          await page.locator("#main").getByText(/use the bucket: directory .* does not exist/)
+          await page.locator("#main").getByText(
+            /cannot access the bucket: directory .* does not exist/,
+          )
             .waitFor();
           await Deno.mkdir(`${folder}/nas`);
-          await page.getByText("All is well.").waitFor();
+          await page.getByText("No problems found.").waitFor();
           await page.getByText(/^Backup in file:.*nas: \d+ s behind$/).click();
           await page.getByText("all segments have local replicas").waitFor();
         }), { nodes: 1 });
@@ -69,7 +71,7 @@ async function useConsole(
 ): Promise<void> {
   const step = stepsOf(t);
   const address = `http://127.0.0.1:${clientPorts[0]}/`;
-  const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[0]}`, PATIENT);
+  const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[0]}`, LONG_TIMEOUT);
   const page = await browser.open(address);
   const dialog = page.getByRole("dialog");
   const row = (text: string | RegExp) => page.getByRole("row").filter({ hasText: text });
@@ -102,7 +104,7 @@ async function useConsole(
     await row("milk").waitFor({ state: "detached" });
     await row(/tea.*3\.50/).waitFor();
     await set("tea", null);
-    await page.getByText("No key has “te” in it").waitFor();
+    await page.getByText("No keys match “te”").waitFor();
     await client.http("DELETE /v1/topics/prices");
     await page.goto(before);
   });
@@ -110,15 +112,15 @@ async function useConsole(
   await step("finds a message by a field, and another one by its text", async () => {
     const orders = Array.from({ length: ORDERS }, (_, id) => JSON.stringify({ id, total: id % 7 }));
     await client.produce("orders", orders);
-    await page.getByLabel("Condition for a field in JSON").fill("id=417");
+    await page.getByLabel("JSON field condition").fill("id=417");
     await page.keyboard.press("Enter");
     await row(/418.*id.*417/).waitFor();
     assert.equal(await page.getByRole("row").count(), 2, "the head, and the message");
     await page.getByRole("button", { name: "id=417" }).click();
-    await page.getByLabel("Find in keys and values").fill("FIRST");
+    await page.getByLabel("Search keys and values").fill("FIRST");
     await row("first").waitFor();
     await page.getByText("1 found in").waitFor();
-    await page.getByLabel("Find in keys and values").fill("");
+    await page.getByLabel("Search keys and values").fill("");
   });
 
   await step("follows new messages", async () => {
@@ -145,7 +147,7 @@ async function useConsole(
     await connected;
     await row("last").waitFor();
     await page.getByText(/20[1-9] messages shown/).waitFor();
-    // After a long time it begins anew, also if the network isn't there yet.
+    // After the tab was hidden for a long time, the stream restarts, even if the network is still down.
     await hide(true);
     await page.evaluate(() => {
       const { now } = Date;
@@ -162,7 +164,7 @@ async function useConsole(
   });
 
   await step(
-    "shows large and deep JSON, and sends a message without a value again",
+    "shows large and deeply nested JSON, and resends a message without a value",
     async () => {
       await client.register("odd");
       const deep = "[".repeat(9000) + "]".repeat(9000);
@@ -188,7 +190,7 @@ async function useConsole(
       await page.getByRole("complementary").getByText("items:").waitFor();
       assert.equal(await page.getByText(/… .* more/).count(), 0, "all is shown if it isn't much");
       await row("no value").click();
-      await page.getByRole("button", { name: "Send again" }).click();
+      await page.getByRole("button", { name: "Resend" }).click();
       await dialog.getByRole("button", { name: "Send" }).click();
       await page.getByText("at offset 5").waitFor();
       await dialog.getByRole("button", { name: "Done" }).click();
@@ -198,25 +200,25 @@ async function useConsole(
 
   await step("can be used with the keyboard", async () => {
     await page.goto(`${address}#/topics/orders`);
-    await page.getByText("Skip to the content").press("Enter");
+    await page.getByText("Skip to content").press("Enter");
     await page.locator("main:focus").waitFor();
     await row("last").waitFor();
-    const search = page.getByLabel("Find in keys and values");
+    const search = page.getByLabel("Search keys and values");
     await search.pressSequentially("sent ");
     await page.waitForURL(/filter=sent$/);
     await search.pressSequentially("while");
     await page.waitForURL(/filter=sent\+while$/);
     await row("sent while live").waitFor();
     await search.fill("");
-    await page.getByLabel("Begin with", { exact: true }).selectOption("From a time");
-    const time = page.getByLabel("Time to begin with");
+    await page.getByLabel("Start position", { exact: true }).selectOption("From timestamp");
+    const time = page.getByLabel("Start time");
     for (const day of ["01312024", "12252025"]) {
       await time.blur();
       await time.pressSequentially(`${day}101500AM`);
     }
     assert.match(await time.inputValue(), /^2025-12-25T10:15/);
     assert.match(page.url(), /from=2025-12-2/);
-    await page.getByLabel("Begin with", { exact: true }).selectOption("Newest");
+    await page.getByLabel("Start position", { exact: true }).selectOption("Newest");
   });
 
   await step("fits on a phone", async () => {
@@ -228,7 +230,7 @@ async function useConsole(
     await phone.close();
   });
 
-  await step("asks for a partition if a topic has too many", async () => {
+  await step("prompts for a partition if a topic has too many", async () => {
     await client.register("wide", { partitions: 101 });
     await page.goto(`${address}#/topics/wide`);
     await page.getByText("Choose a partition").waitFor();
@@ -237,25 +239,25 @@ async function useConsole(
     await fetch(`${address}v1/topics/wide`, { method: "DELETE" });
   });
 
-  await step("moves a group, and says before what that changes", async () => {
+  await step("resets a group's offsets after a preview", async () => {
     await client.commit("orders", 1000, { group: "billing" });
     await page.getByRole("link", { name: "Groups" }).click();
     await row(/billing\s*5/).getByRole("link").click();
     await page.getByRole("button", { name: "Reset…" }).click();
-    await page.getByText("The group reads 1,000 messages again.").waitFor();
-    await page.getByRole("button", { name: "Move the group" }).click();
+    await page.getByText("The group will replay 1,000 messages.").waitFor();
+    await page.getByRole("button", { name: "Reset offsets" }).click();
     await dialog.waitFor({ state: "detached" });
     assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 0);
   });
 
-  await step("shows an open transaction with who waits for it", async () => {
+  await step("shows an open transaction and the groups that it blocks", async () => {
     await page.getByRole("link", { name: "Transactions" }).click();
-    await page.getByText("No transaction is open").waitFor();
+    await page.getByText("No open transactions").waitFor();
     await openTransaction(clientPorts[0]!, { id: "importer", topic: "orders" });
-    await row(/importer.*orders · 1 message held for billing/).waitFor();
+    await row(/importer.*orders · 1 unstable message, blocking billing/).waitFor();
   });
 
-  await step("sends a dead letter back, releases a job, and puts one aside", async () => {
+  await step("redrives a dead letter, releases a job, and dead-letters another", async () => {
     const post = async (action: string, body: object) => {
       const url = `http://127.0.0.1:${clientPorts[0]}/v1/topics/orders/queues/packers/${action}`;
       const headers = { "content-type": "application/json" };
@@ -265,36 +267,36 @@ async function useConsole(
     const { jobs } = await post("take?waitMs=5000", {});
     await post("reject", { receipts: [jobs[0].receipt] });
     await page.getByRole("link", { name: "Queues" }).click();
-    const button = row("packers").getByRole("button", { name: "Send back…" });
+    const button = row("packers").getByRole("button", { name: "Redrive…" });
     await button.click();
-    await dialog.getByRole("button", { name: "Send them back" }).click();
+    await dialog.getByRole("button", { name: "Redrive all" }).click();
     await button.waitFor({ state: "detached" });
     await post("take?waitMs=5000&worker=Ada", {});
     await page.getByRole("link", { name: "packers" }).click();
-    await row("taken by Ada").getByRole("button", { name: "Release…" }).click();
-    await dialog.getByRole("button", { name: "Release it" }).click();
+    await row("acquired by Ada").getByRole("button", { name: "Release…" }).click();
+    await dialog.getByRole("button", { name: "Release message" }).click();
     await row("Ada").first().waitFor({ state: "detached" });
-    await row("waiting").getByRole("button", { name: "Put aside…" }).first().click();
-    await dialog.getByRole("button", { name: "Put it aside" }).click();
+    await row("waiting").getByRole("button", { name: "Reject…" }).first().click();
+    await dialog.getByRole("button", { name: "Reject message" }).click();
     await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
     await button.waitFor();
     await page.getByRole("link", { name: "packers" }).click();
-    await row("rejected by an operator").getByRole("button", { name: "Send back…" }).click();
-    await dialog.getByRole("button", { name: "Send it back" }).click();
+    await row("rejected by an operator").getByRole("button", { name: "Redrive…" }).click();
+    await dialog.getByRole("button", { name: "Redrive message" }).click();
     await page.getByRole("heading", { name: "Dead letters" }).waitFor({ state: "detached" });
     await page.getByRole("button", { name: "Purge…" }).click();
-    await dialog.getByRole("button", { name: "Purge the queue" }).click();
-    await page.getByRole("button", { name: "Put aside…" }).first().waitFor({ state: "detached" });
+    await dialog.getByRole("button", { name: "Purge queue" }).click();
+    await page.getByRole("button", { name: "Reject…" }).first().waitFor({ state: "detached" });
     await page.getByRole("button", { name: "Seek…" }).click();
-    await dialog.getByRole("button", { name: "Move the queue" }).click();
-    await page.getByRole("button", { name: "Put aside…" }).first().waitFor();
-    // Later steps look for the one topic with "orders" in its name.
+    await dialog.getByRole("button", { name: "Seek queue" }).click();
+    await page.getByRole("button", { name: "Reject…" }).first().waitFor();
+    // Later steps expect only one topic with "orders" in its name.
     const letters = `http://127.0.0.1:${clientPorts[0]}/v1/topics/dlq.orders.packers`;
     assert.equal((await fetch(letters, { method: "DELETE" })).status, 204);
     await page.getByRole("link", { name: "Transactions" }).click();
   });
 
-  await step("has no fault that an accessibility checker finds", async () => {
+  await step("passes the accessibility checks", async () => {
     const found: string[] = [];
     for (const colorScheme of ["light", "dark"] as const) {
       const other = await browser.open(address, { colorScheme });
@@ -311,24 +313,24 @@ async function useConsole(
 
   await step("aborts the transaction", async () => {
     await row("importer").getByRole("button", { name: "Abort…" }).click();
-    await dialog.getByRole("button", { name: "Abort the transaction" }).click();
-    await page.getByText("No transaction is open").waitFor();
+    await dialog.getByRole("button", { name: "Abort transaction" }).click();
+    await page.getByText("No open transactions").waitFor();
   });
 
-  await step("tells which node is down, and where to go on if it was its own", async () => {
+  await step("reports which node is down, and links to others if it served the page", async () => {
     await nodes[2]!.kill();
     await page.getByRole("navigation").getByText("Node 3").waitFor();
     await nodes[2]!.start();
-    await page.getByRole("navigation").getByText("All is well").waitFor();
+    await page.getByRole("navigation").getByText("Healthy", { exact: true }).waitFor();
     await nodes[0]!.kill();
     await page.getByRole("alert").getByRole("link", { name: "node 2" }).click();
     await page.getByRole("navigation").getByText("Node 1").waitFor();
   });
 
-  await step("asks for a login when there are users, and says what one may not do", async () => {
+  await step("requires a login once users exist, and reports denied actions", async () => {
     const { clientAddress, options: { dataDir } } = nodes[1]!;
     await using owner = await WalrusClient.connect(clientAddress, {
-      ...PATIENT,
+      ...LONG_TIMEOUT,
       password: readOwnerToken(dataDir),
     });
     await usersBy(owner).setPassword("carol", "sesame");
@@ -339,25 +341,25 @@ async function useConsole(
     await page.getByRole("button", { name: "Log in" }).click();
     await page.getByRole("button", { name: "carol" }).waitFor();
     await page.getByRole("link", { name: "Users" }).click();
-    await page.getByText("You have no right to see this").waitFor();
+    await page.getByText("You are not authorized to view this page").waitFor();
     await page.getByRole("link", { name: "Groups" }).click();
-    await page.getByText("There are no groups that you may see").waitFor();
+    await page.getByText("You don't have access to any groups").waitFor();
     await page.getByRole("link", { name: "Topics", exact: true }).click();
     await row("orders").getByRole("link").click();
     await page.getByText("Offset", { exact: true }).waitFor();
     await usersBy(owner).revoke("carol", [{ operation: "read", ...topics }]);
-    await page.getByText("What you see was loaded before").waitFor();
+    await page.getByText("This page may be out of date").waitFor();
     const cluster = { resource: "cluster", name: "" } as const;
     await usersBy(owner).grant("carol", [{ operation: "alter", ...cluster }]);
   });
 
-  await step("creates a user, and grants and revokes its rights", async () => {
+  await step("creates a user, and grants and revokes its ACLs", async () => {
     await page.reload();
     await page.getByRole("link", { name: "Users" }).click();
     await page.getByRole("button", { name: "New user" }).click();
     await dialog.getByLabel("Name").fill("billing");
     await dialog.getByLabel("Password").fill("secret");
-    await dialog.getByLabel("May").selectOption("Read all topics");
+    await dialog.getByLabel("ACLs").selectOption("Read all topics");
     await dialog.getByRole("button", { name: "Create" }).click();
     await row("all groups").waitFor();
     await page.getByLabel("Operation").selectOption("write");
@@ -368,20 +370,20 @@ async function useConsole(
     await row("all topics").waitFor({ state: "detached" });
   });
 
-  await step("changes no user who has the name of a new one", async () => {
+  await step("doesn't overwrite an existing user when creating one with its name", async () => {
     await page.getByRole("link", { name: "Users" }).first().click();
     await page.getByRole("button", { name: "New user" }).click();
     await dialog.getByLabel("Name").fill("billing");
     await dialog.getByLabel("Password").fill("another one");
     await dialog.getByRole("button", { name: "Create" }).click();
-    await dialog.getByText("user billing exists already").waitFor();
+    await dialog.getByText("user billing already exists").waitFor();
     await dialog.getByRole("button", { name: "Cancel" }).click();
   });
 
-  await step("lets one log in where everybody may read", async () => {
+  await step("offers a login when anonymous reads are allowed", async () => {
     const { clientAddress, options: { dataDir } } = nodes[1]!;
     await using owner = await WalrusClient.connect(clientAddress, {
-      ...PATIENT,
+      ...LONG_TIMEOUT,
       password: readOwnerToken(dataDir),
     });
     const topics = { resource: "topic", name: "*" } as const;

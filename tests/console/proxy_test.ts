@@ -1,12 +1,12 @@
 /**
- * The web console behind real proxies, with the settings that spec/OPERATIONS.md has for them.
+ * Tests the web console behind real proxies, with the documented proxy configurations.
  */
 
 import assert from "node:assert/strict";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { makeCertificates } from "../cluster/certificates.ts";
 import { withCluster } from "../cluster/mod.ts";
 import { type ProxyProgram, withProxyProcess } from "../cluster/proxy.ts";
@@ -14,7 +14,7 @@ import { whyNotInstalled } from "../helpers/world/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { usersBy } from "../helpers/users.ts";
 
-const OPERATIONS = new URL("../../spec/OPERATIONS.md", import.meta.url);
+const CONSOLE_PAGE = new URL("../../docs/operating/console.md", import.meta.url);
 const NAME = "console.example.com";
 
 interface Proxy {
@@ -22,7 +22,7 @@ interface Proxy {
   readonly program: ProxyProgram;
   readonly path: string;
   readonly isEncrypted: boolean;
-  /** Makes the settings of those in the document. */
+  /** Derives the test's configuration from the documented one. */
   readonly settingsOf: (documented: string) => string;
 }
 
@@ -56,21 +56,25 @@ for (const proxy of PROXIES) {
   Deno.test({
     name: `The console works behind ${proxy.title}${why}`,
     ignore: missing !== null || BROWSER_PATH === null,
-    // The browser's driver keeps its process and timers for a moment.
+    // Playwright's process and timers briefly outlive the test.
     sanitizeOps: false,
     sanitizeResources: false,
     fn: () =>
       withCluster({}, async ({ clientPorts, nodes: [node] }) => {
         const { clientAddress, options: { dataDir } } = node!;
         const password = readOwnerToken(dataDir);
-        await using owner = await WalrusClient.connect(clientAddress, { ...PATIENT, password });
+        await using owner = await WalrusClient.connect(clientAddress, {
+          ...LONG_TIMEOUT,
+          password,
+        });
         await usersBy(owner).setPassword("carol", "sesame");
         const cluster = { resource: "cluster", name: "" } as const;
         await usersBy(owner).grant("carol", [{ operation: "alter", ...cluster }]);
-        await withProxy(proxy, clientPorts[0]!, (address) =>
-          withBrowser((browser) =>
-            useConsole(browser, address, owner)
-          ));
+        await withProxy(
+          proxy,
+          clientPorts[0]!,
+          (address) => withBrowser((browser) => useConsole(browser, address, owner)),
+        );
       }, { nodes: 1 }),
   });
 }
@@ -106,7 +110,7 @@ async function useConsole(
   assert.deepEqual(browser.problems, []);
 }
 
-/** Runs a proxy in front of a node. `use` gets the address that people type. */
+/** Runs a proxy in front of a node. `use` receives the public address. */
 async function withProxy(
   { isEncrypted, path, program, settingsOf }: Proxy,
   nodePort: number,
@@ -117,7 +121,7 @@ async function withProxy(
   const { certificate, key } = await makeCertificates(folder);
   const both = await Promise.all([certificate, key].map((file) => Deno.readTextFile(file)));
   await Deno.writeTextFile(`${folder}/console.pem`, both.join(""));
-  const text = await Deno.readTextFile(OPERATIONS);
+  const text = await Deno.readTextFile(CONSOLE_PAGE);
   const documented = new RegExp(`^\`\`\`${program} .*\n([^]*?)^\`\`\`$`, "m").exec(text)![1]!;
   const settings = settingsOf(documented)
     .replaceAll("/etc/ssl/console.pem", `${folder}/console.pem`)

@@ -3,20 +3,20 @@ import { WalrusClient } from "../../client/mod.ts";
 import type { QueueDetails } from "../../server/protocols/http/api.ts";
 import { withCluster } from "../cluster/mod.ts";
 import { blocksOf } from "../docs/doc_blocks.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { BROWSER_PATH, WHY_SKIPPED, withBrowser } from "./browser.ts";
 
-const DOCUMENT = new URL("../../spec/WORKERS.md", import.meta.url);
+const DOCUMENT = new URL("../../docs/guides/workers.md", import.meta.url);
 
 Deno.test({
-  name: `The worker in WORKERS.md finishes jobs in a browser${WHY_SKIPPED}`,
+  name: `The documented queue worker completes jobs in a browser${WHY_SKIPPED}`,
   ignore: BROWSER_PATH === null,
-  // The browser's driver keeps its process and timers for a moment.
+  // Playwright's process and timers briefly outlive the test.
   sanitizeOps: false,
   sanitizeResources: false,
   fn: () =>
     withCluster({}, async ({ clientPorts: [port] }) => {
-      await using client = await WalrusClient.connect(`127.0.0.1:${port}`, PATIENT);
+      await using client = await WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT);
       await client.register("mails");
       await client.produce("mails", ["ada@example.com", "nobody"]);
       const blocks = blocksOf(await Deno.readTextFile(DOCUMENT));

@@ -37,6 +37,8 @@ export interface DocBlock {
   text: string;
   /** The line number of its first line, from 1. */
   line: number;
+  /** The path of its page, for error messages. */
+  page?: string;
 }
 
 const FENCE = /^( *)```([^\n`]*)\n([\s\S]*?)^\1```$/gm;

@@ -7,8 +7,8 @@
 
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
-import { readSourceTree } from "../house_rules/mod.ts";
-import type { DocBlock } from "./doc_blocks.ts";
+import { readSourceTree } from "../lint_rules/mod.ts";
+import { blocksOf, type DocBlock } from "./doc_blocks.ts";
 import { NOTES, scriptOf } from "./doc_script.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -36,7 +36,21 @@ export async function whyNoDocs(): Promise<string | null> {
   return "network namespaces can't be made here";
 }
 
-/** What the script finds. */
+/** Reads the blocks of these pages, in order. @throws {Error} with the page's path for an unknown info string. */
+export async function blocksOfPages(pages: readonly string[]): Promise<DocBlock[]> {
+  const blocks: DocBlock[] = [];
+  for (const page of pages) {
+    try {
+      const text = await Deno.readTextFile(`${ROOT}${page}`);
+      blocks.push(...blocksOf(text).map((block) => ({ ...block, page })));
+    } catch (error) {
+      throw new Error(`${page}: ${(error as Error).message}`);
+    }
+  }
+  return blocks;
+}
+
+/** The environment of a script. */
 export interface DocRunOptions {
   /** The program that `walrus` runs: an executable, or `null` for the source. */
   executable: string | null;

@@ -57,7 +57,8 @@ function withLongerWaits(block: DocBlock): DocBlock {
 }
 
 function partOf(block: DocBlock, i: number, lastRun: number): string {
-  const head = `block ${block.line} out-${i}`;
+  const place = block.page === undefined ? `${block.line}` : `${block.line} of ${block.page}`;
+  const head = `block ${quoted(place)} out-${i}`;
   switch (block.kind) {
     case "run":
       return `${head}\n{\n${block.text}} > "$notes/out-${i}"`;

@@ -4,39 +4,36 @@ import { fileURLToPath } from "node:url";
 import { buildShim } from "../../ffi/build.ts";
 import { buildExecutable } from "../../packaging/mod.ts";
 import { skippable, whyNotInstalled } from "../helpers/world/mod.ts";
-import { normalizePath, readSourceTree } from "../house_rules/mod.ts";
+import { normalizePath, readSourceTree } from "../lint_rules/mod.ts";
 import { DOCUMENTED_STEPS } from "../runner/gate.ts";
-import { blocksOf, type DocBlock } from "./doc_blocks.ts";
-import { runBlocks, whyNoDocs } from "./doc_run.ts";
+import { blocksOf } from "./doc_blocks.ts";
+import { blocksOfPages, runBlocks, whyNoDocs } from "./doc_run.ts";
+import { GUIDE_SESSIONS, KAFKA_PAGES, SESSIONS } from "./sessions.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const DOCUMENTS = [
-  "README.md",
-  "CONTRIBUTING.md",
-  "spec/OPERATIONS.md",
-  "spec/ERASURE.md",
-  "spec/PROTOCOL.md",
-  "spec/ARCHITECTURE.md",
-];
-/** These have no commands, or a test of their own. */
-const OTHERS = [
-  "spec/GUIDES.md",
-  "spec/HTTP.md",
-  "spec/KAFKA.md",
-  "spec/QUEUES.md",
-  "spec/WORKERS.md",
-  "spec/CONCEPTS.md",
-  "spec/DESIGN.md",
-  "spec/SIZING.md",
-  "spec/PERFORMANCE.md",
-  "spec/PERFORMANCE_NOTES.md",
-];
+/** The text of each Markdown file, by path. */
+const TEXTS = new Map(
+  (await readSourceTree(ROOT)).filter(({ path }) => path.endsWith(".md"))
+    .map(({ path, text }) => [path, text]),
+);
+const PAGES = new Map(
+  TEXTS.entries().filter(([path]) => /^(docs\/|(spec\/)?README|CONTRIBUTING)/.test(path)),
+);
+/** A longer page has more than one topic. Generated pages may be longer. */
+const PAGE_LINES_MAX = 260;
 
 const missing = await whyNoDocs() ?? await whyNoExecutable() ?? whyNotInstalled("python3");
-const executable = missing === null ? await Deno.makeTempFile({ prefix: "walrus-docs-exe-" }) : "";
-const built = missing === null ? buildExecutable({ output: executable }) : null;
-// The tests report this error. Without a handler it would end the test run earlier.
-built?.catch(() => {});
+let built: Promise<string> | undefined;
+
+/** Returns the path of the executable: `WALRUS_EXECUTABLE`, or one that the first call builds. */
+async function executable(): Promise<string> {
+  const build = async () => {
+    const output = await Deno.makeTempFile({ prefix: "walrus-docs-exe-" });
+    await buildExecutable({ output });
+    return output;
+  };
+  return Deno.env.get("WALRUS_EXECUTABLE") || await (built ??= build());
+}
 
 /** Why the executable can't be built, which the README does. `null`: it can. */
 async function whyNoExecutable(): Promise<string | null> {
@@ -45,28 +42,33 @@ async function whyNoExecutable(): Promise<string | null> {
   return shim.ok ? null : shim.reason;
 }
 
-async function blocksIn(path: string): Promise<DocBlock[]> {
-  try {
-    return blocksOf(await Deno.readTextFile(`${ROOT}${path}`));
-  } catch (error) {
-    throw new Error(`${path}: ${(error as Error).message}`);
-  }
-}
-
-for (const path of DOCUMENTS) {
+for (const { pages, needs = [] } of SESSIONS) {
+  const whyNot = needs.map((program) => whyNotInstalled(program)).find((why) => why !== null);
   Deno.test({
-    ...skippable(`All commands in ${path} work`, missing),
-    fn: async () => {
-      await built;
-      await runBlocks(await blocksIn(path), { executable });
-    },
+    ...skippable(`All commands in ${pages.join(", ")} work`, missing ?? whyNot ?? null),
+    fn: async () => await runBlocks(await blocksOfPages(pages), { executable: await executable() }),
   });
 }
 
-Deno.test("The gate runs the commands that documents mark with `run-by:`", async () => {
+Deno.test("Each page with commands is run by a test", () => {
+  const run = [...KAFKA_PAGES, ...[...SESSIONS, ...GUIDE_SESSIONS].flatMap(({ pages }) => pages)];
+  const hasCommands = (text: string) =>
+    blocksOf(text).some(({ kind }) => !["other", "not-run", "run-by", "file"].includes(kind));
+  const left = PAGES.entries().filter(([path, text]) => hasCommands(text) && !run.includes(path));
+  assert.deepEqual(left.map(([path]) => path).toArray(), []);
+});
+
+Deno.test("Pages are short", () => {
+  const long = PAGES.entries().filter(([, text]) =>
+    text.split("\n").length > PAGE_LINES_MAX && !text.includes("<!-- Generated")
+  );
+  assert.deepEqual(long.map(([path]) => path).toArray(), []);
+});
+
+Deno.test("The gate runs the commands that documents mark with `run-by:`", () => {
   const commands = Object.values(DOCUMENTED_STEPS).map(({ args }) => args.join(" "));
-  for (const path of DOCUMENTS) {
-    for (const { kind, detail, text, line } of await blocksIn(path)) {
+  for (const [path, page] of PAGES) {
+    for (const { kind, detail, text, line } of blocksOf(page)) {
       if (kind !== "run-by") continue;
       assert.equal(detail, ".ci/run", `${path}:${line}`);
       for (const command of text.trim().split("\n")) {
@@ -79,8 +81,7 @@ Deno.test("The gate runs the commands that documents mark with `run-by:`", async
 
 Deno.test("Documents name only files and folders that exist", async () => {
   const gone: string[] = [];
-  for (const path of [...DOCUMENTS, ...OTHERS]) {
-    const text = await Deno.readTextFile(`${ROOT}${path}`);
+  for (const [path, text] of PAGES) {
     for (const [, name] of text.matchAll(/`([a-z_.]+\/[\w./-]*?(?:\/|\.[a-z]{2,4}))`/g)) {
       if (/^(data|dist)\//.test(name!)) continue; // created by the document's commands
       const isThere = await Deno.stat(`${ROOT}${name}`).then(() => true, () => false);
@@ -92,8 +93,7 @@ Deno.test("Documents name only files and folders that exist", async () => {
 
 Deno.test("Documents name only functions and classes that the file before them has", async () => {
   const wrong: string[] = [];
-  for (const path of [...DOCUMENTS, ...OTHERS]) {
-    const text = await Deno.readTextFile(`${ROOT}${path}`);
+  for (const [path, text] of PAGES) {
     for (const [, file, name] of text.matchAll(/`([\w/]+\.ts)`\s`([\w.]+)`/g)) {
       const code = await Deno.readTextFile(`${ROOT}${file}`).catch(() => "");
       const isThere = name!.split(".").every((word) => new RegExp(`\\b${word}\\b`).test(code));
@@ -104,16 +104,12 @@ Deno.test("Documents name only functions and classes that the file before them h
 });
 
 Deno.test("Links between documents lead somewhere", async () => {
-  const texts = new Map(
-    (await readSourceTree(ROOT)).filter(({ path }) => path.endsWith(".md"))
-      .map(({ path, text }) => [path, text]),
-  );
   const broken: string[] = [];
-  for (const [path, text] of texts) {
+  for (const [path, text] of TEXTS) {
     for (const [, file, title] of text.matchAll(/\]\((?!https?:)([^)\s#]*)#?([^)\s]*)\)/g)) {
       const target = file === "" ? path : normalizePath(`${dirname(path)}/${file}`);
       const isThere = await Deno.stat(`${ROOT}${target}`).then(() => true, () => false);
-      if (isThere && (title === "" || titlesIn(texts.get(target) ?? "").includes(title!))) continue;
+      if (isThere && (title === "" || titlesIn(TEXTS.get(target) ?? "").includes(title!))) continue;
       broken.push(`${path}: ${file}${title === "" ? "" : `#${title}`}`);
     }
   }
@@ -139,14 +135,14 @@ Deno.test(
     ];
     for (const [text, message] of failing) {
       await t.step(JSON.stringify(text), async () => {
-        await assert.rejects(runBlocks(blocksOf(text), { executable }), message);
+        await assert.rejects(runBlocks(blocksOf(text), { executable: null }), message);
       });
     }
     await t.step("and succeeds otherwise", async () => {
       const good = "```sh\nx=1\n```\n```sh not-run: never\nfalse\n```\n```sh\necho $x\n```\n" +
         "```text output\n1\n```\n```sh terminal: Ready\necho Ready; sleep 1000\n```\n" +
         "```sh prompt\ncat\nwalrus> one\none\n```\n```sh ctrl-c\ntrue\n```\n";
-      await runBlocks(blocksOf(good), { executable });
+      await runBlocks(blocksOf(good), { executable: null });
     });
   },
 );
@@ -162,5 +158,5 @@ Deno.test("blocksOf() rejects unknown info strings", () => {
 });
 
 Deno.test.afterAll(async () => {
-  if (missing === null) await Deno.remove(executable);
+  if (built !== undefined) await Deno.remove(await built);
 });

@@ -1,6 +1,6 @@
 /**
- * Compares what nodes report to Prometheus with what names it: the alert rules, the Grafana dashboard, OPERATIONS.md and
- * SIZING.md.
+ * Compares what nodes report to Prometheus with what names it: the alert rules, the Grafana dashboard, and
+ * the pages in docs/operating/.
  *
  * @module
  */
@@ -10,12 +10,15 @@ import { parse } from "yaml";
 import { LIMIT_WARNING_RATIO } from "../../server/reports/mod.ts";
 import { allMetrics } from "../helpers/all_metrics.ts";
 
-const OPERATIONS = await textOf("spec/OPERATIONS.md");
-const SIZING = await textOf("spec/SIZING.md");
+const RUNBOOKS = "docs/operating/runbooks";
+/** The text of each page for operators, by path. */
+const PAGES = new Map([...await pagesIn("docs/operating"), ...await pagesIn(RUNBOOKS)]);
+const SIZING = await textOf("docs/operating/sizing.md");
 const { limits, metrics } = await allMetrics();
 /** Prometheus adds these to all metrics. */
 const TARGET_LABELS = ["instance", "job"];
 const METRIC = /\b(?:walrus|process)_[a-z_]+\b/g;
+const ALERT = /\bWalrus[A-Z]\w+/g;
 
 interface Rule {
   alert: string;
@@ -38,6 +41,16 @@ const { panels } = JSON.parse(await textOf("packaging/files/grafana.json")) as {
 
 async function textOf(path: string): Promise<string> {
   return await Deno.readTextFile(new URL(`../../${path}`, import.meta.url));
+}
+
+async function pagesIn(directory: string): Promise<[string, string][]> {
+  const entries = await Array.fromAsync(
+    Deno.readDir(new URL(`../../${directory}`, import.meta.url)),
+  );
+  const paths = entries.filter(({ name }) => name.endsWith(".md")).map(({ name }) =>
+    `${directory}/${name}`
+  );
+  return await Promise.all(paths.map(async (path) => [path, await textOf(path)]));
 }
 
 /** The labels that are compared with a value. */
@@ -79,22 +92,35 @@ function unknownIn(expr: string, shown: readonly string[]): string[] {
   ];
 }
 
-Deno.test("OPERATIONS.md and SIZING.md name only Prometheus metrics and alerts that exist", () => {
-  const alerts = (OPERATIONS + SIZING).match(/\bWalrus[A-Z]\w+(?=`)/g)!;
-  assert.deepEqual(alerts.filter((name) => !rules.some(({ alert }) => alert === name)), []);
-  const named = (OPERATIONS + SIZING).match(METRIC) ?? [];
-  assert.ok(named.length > 0);
-  assert.deepEqual(named.filter((name) => !known.has(name)), []);
+Deno.test("Pages for operators name only metrics and alerts that exist", () => {
+  const existing = new Set([...known.keys(), ...rules.map(({ alert }) => alert)]);
+  const named = [...PAGES].flatMap(([path, text]) =>
+    [...text.match(METRIC) ?? [], ...text.match(ALERT) ?? []].map((name) => ({ name, path }))
+  );
+  assert.ok(named.length > rules.length);
+  assert.deepEqual(named.filter(({ name }) => !existing.has(name)), []);
 });
 
-/** The rows of the table of limits in SIZING.md: limit, size, metric, alert, effect. */
+Deno.test("Each alert has a runbook with the standard sections, and the index links to it", () => {
+  for (const { alert, annotations } of rules) {
+    const file = `${alert.replace("Walrus", "").replaceAll(/\B[A-Z]/g, "-$&").toLowerCase()}.md`;
+    assert.equal(annotations.runbook, `${RUNBOOKS}/${file}`);
+    assert.deepEqual(
+      PAGES.get(annotations.runbook)?.match(/^##? .*$/gm)?.slice(0, 5),
+      [`# ${alert}`, "## Meaning", "## Impact", "## Diagnosis", "## Mitigation"],
+    );
+    assert.ok(PAGES.get(`${RUNBOOKS}/README.md`)!.includes(`[${alert}](${file})`), alert);
+  }
+});
+
+/** The rows of the table of limits in sizing.md: limit, size, metric, alert, effect. */
 function sizingRows(): string[][] {
   const section = SIZING.split("\n## Limits\n")[1]!.split("\n## ")[0]!;
   return section.split("\n").filter((line) => line.startsWith("| ")).slice(2)
     .map((line) => line.slice(1, -1).split("|").map((cell) => cell.replaceAll("`", "").trim()));
 }
 
-Deno.test("Each limit in SIZING.md has a metric, and an alert that uses it", () => {
+Deno.test("Each limit in sizing.md has a metric, and an alert that uses it", () => {
   assert.ok(sizingRows().length > limits.length);
   for (const [limit, , metric, warning] of sizingRows()) {
     const [name = "", label = ""] = /^(\w+)(?:\{\w+="(\w+)"\})?$/.exec(metric!)?.slice(1) ?? [];
@@ -108,7 +134,7 @@ Deno.test("Each limit in SIZING.md has a metric, and an alert that uses it", () 
   }
 });
 
-Deno.test("SIZING.md has exactly the limits that nodes report, and their sizes", () => {
+Deno.test("sizing.md has exactly the limits that nodes report, and their sizes", () => {
   const listed = sizingRows().flatMap(([, size, metric, warning]) => {
     const [, name] = /^walrus_limit_used\{limit="(\w+)"\}$/.exec(metric!) ?? [];
     if (name === undefined) return [];
@@ -122,17 +148,13 @@ Deno.test("SIZING.md has exactly the limits that nodes report, and their sizes",
   );
 });
 
-Deno.test("alerts.yaml uses only metrics and labels that exist, and headings of OPERATIONS.md", () => {
-  const headings = [...OPERATIONS.matchAll(/^##+ (.*)$/gm)].map(([, heading]) => heading);
+Deno.test("alerts.yaml uses only metrics and labels that exist", () => {
   for (const { alert, annotations, expr, labels } of rules) {
     const text = Object.values(annotations).join("\n");
     const shown = [...text.matchAll(/\$labels\.(\w+)/g)].map(([, label]) => label!);
     assert.deepEqual(unknownIn(expr, shown), [], alert);
     assert.deepEqual((text.match(METRIC) ?? []).filter((name) => !known.has(name)), [], alert);
     assert.match(labels.severity, /^(critical|warning)$/);
-    const [document, heading] = annotations.runbook.split(": ");
-    assert.equal(document, "OPERATIONS.md");
-    assert.ok(headings.includes(heading), `${alert}: ${heading}`);
   }
 });
 

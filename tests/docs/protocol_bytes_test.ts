@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "../helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS } from "../cluster/mod.ts";
 import { type ByteExample, byteExamplesOf, isAnswer } from "./protocol_bytes.ts";
@@ -64,7 +64,7 @@ Deno.test("A node answers every byte example in PROTOCOL.md as shown", async () 
 
   const examples = all.filter((example) => !isLogin(example));
   await withNode(null, async (node) => {
-    await using client = await WalrusClient.connect(node.clientAddress, PATIENT);
+    await using client = await WalrusClient.connect(node.clientAddress, LONG_TIMEOUT);
     await client.register("logs");
     for (const example of examples.slice(1)) await mustAnswer(node, example);
   });

@@ -1,43 +1,45 @@
 /**
- * Runs the programs in spec/KAFKA.md and spec/GUIDES.md, each section with a new node. There is no network: the script's `pip`, `npm` and
- * `go get` find what tests/conformance/kafka/install.sh has installed.
+ * Runs the examples in `KAFKA_PAGES`, each with a new node. An example is a section that `CLIENTS` lists. The text
+ * before a page's first example is the setup, which runs before each one.
  *
- * It can't install a schema registry. For that guide, `KARAPACE_PYTHON` names a Python that has Karapace and Confluent's
- * client with Avro, and `CONFLUENT_LIBS` a folder with the serializers for Java.
+ * There is no network, so `pip`, `npm` and `go get` use the packages that tests/conformance/kafka/install.sh installed.
+ * That script can't install a schema registry. For that guide, set `KARAPACE_PYTHON` to a Python with Karapace and
+ * Confluent's Avro client, and `CONFLUENT_LIBS` to a directory with the Java serializers.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { whyNotInstalled } from "../helpers/world/mod.ts";
+import { skippable, whyNotInstalled } from "../helpers/world/mod.ts";
 import { blocksOf } from "./doc_blocks.ts";
 import { type DocRunOptions, runBlocks, whyNoDocs } from "./doc_run.ts";
+import { KAFKA_PAGES } from "./sessions.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const INSTALLED = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
 const JAVA = `java -XX:+UseSerialGC -cp "${INSTALLED}/kafka/libs/*" org.apache.kafka.tools`;
 
-/** What a section needs. */
+/** Requirements of an example. */
 interface Client extends Pick<DocRunOptions, "programs" | "environment"> {
-  /** Programs of this machine. */
+  /** Programs that must be on the `PATH`. */
   tools: readonly string[];
-  /** A file that is there when the client is installed. */
+  /** A file that exists if the client is installed. */
   file?: string;
-  /** Variables that name what can't be installed. */
+  /** Environment variables that must be set, for dependencies that install.sh doesn't provide. */
   variables?: readonly string[];
 }
 
 const go = await goEnvironment();
 const GUIDES = `${INSTALLED}/guides`;
 const WITH_KAFKA = { KAFKA_HOME: `${GUIDES}/kafka`, JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" };
-/** PostgreSQL refuses to run as root, which the script is in its namespace. */
+/** PostgreSQL refuses to run as root, and the script is root in its namespace. */
 const AS_NOBODY = `unshare --map-user=65534 ${GUIDES}/postgres`;
 const KARAPACE = {
   python3: Deno.env.get("KARAPACE_PYTHON") ?? "",
-  pip: "true", // it has the client
+  pip: "true", // the client is already installed
 };
-/** By the title of the section. */
+/** The requirements of each example, by section title. */
 const CLIENTS: Readonly<Record<string, Client>> = {
   kcat: { tools: ["kcat"] },
   HTTP: { tools: ["curl"] },
@@ -66,29 +68,37 @@ const CLIENTS: Readonly<Record<string, Client>> = {
     file: `${go.GOMODCACHE}/cache/download/github.com/twmb/franz-go/pkg/kmsg`,
     environment: go,
   },
-  Node: {
+  "Node.js": {
     tools: ["node"],
     file: `${INSTALLED}/node/ok`,
     // The comment hides the arguments.
     programs: { npm: `ln -s ${INSTALLED}/node/node_modules . #` },
   },
-  "A sink": { tools: ["java", "curl"], file: `${GUIDES}/kafka/ok`, environment: WITH_KAFKA },
-  "From PostgreSQL to a table, with Debezium": {
+  "Run a sink connector": {
+    tools: ["java", "curl"],
+    file: `${GUIDES}/kafka/ok`,
+    environment: WITH_KAFKA,
+  },
+  "Capture changes from PostgreSQL": {
     tools: ["java", "curl", "psql"],
     file: `${GUIDES}/debezium/ok`,
     environment: { ...WITH_KAFKA, DEBEZIUM: `${GUIDES}/debezium/libs` },
     programs: { initdb: `${AS_NOBODY}/initdb`, postgres: `${AS_NOBODY}/postgres` },
   },
-  "Kafka Streams": { tools: ["java", "curl"], file: `${GUIDES}/kafka/ok`, environment: WITH_KAFKA },
-  "In Python": { tools: ["curl"], variables: ["KARAPACE_PYTHON"], programs: KARAPACE },
-  "In Java": {
+  "Count page visits": {
+    tools: ["java", "curl"],
+    file: `${GUIDES}/kafka/ok`,
+    environment: WITH_KAFKA,
+  },
+  "Avro in Python": { tools: ["curl"], variables: ["KARAPACE_PYTHON"], programs: KARAPACE },
+  "Avro in Java": {
     tools: ["java", "curl"],
     variables: ["KARAPACE_PYTHON", "CONFLUENT_LIBS"],
     programs: KARAPACE,
   },
 };
 
-/** Go's caches, the first of which also replaces the network. */
+/** Returns the variables for Go's caches. The module cache also serves as an offline module proxy. */
 async function goEnvironment(): Promise<Record<string, string>> {
   if (whyNotInstalled("go") !== null) return {};
   const names = ["GOMODCACHE", "GOCACHE"];
@@ -102,7 +112,7 @@ async function goEnvironment(): Promise<Record<string, string>> {
   };
 }
 
-/** Why this machine can't run a section. `null`: it can. */
+/** Returns the reason to skip an example, or `null` if it can run. */
 async function whyNot({ tools, file, variables = [] }: Client): Promise<string | null> {
   for (const name of variables) if (!Deno.env.get(name)) return `${name} is not set`;
   const missing = whyNotInstalled(...tools);
@@ -111,35 +121,31 @@ async function whyNot({ tools, file, variables = [] }: Client): Promise<string |
   return isThere ? null : "tests/conformance/kafka/install.sh was not run";
 }
 
-const text = await Deno.readTextFile(`${ROOT}spec/KAFKA.md`);
-const [start, ...first] = sectionsOf("A first program");
-const [orders, ...exactlyOnce] = sectionsOf("Exactly once");
-const unable = await whyNoDocs();
-for (const section of first) await testSection("The quick start works", start!, section);
-for (const section of exactlyOnce) {
-  await testSection("Exactly once works", start! + orders, section);
+const noDocs = await whyNoDocs();
+for (const page of KAFKA_PAGES) {
+  const sections = (await Deno.readTextFile(`${ROOT}${page}`)).split(/^(?=## )/m);
+  const firstExample = sections.findIndex((section) => titleOf(section) in CLIENTS);
+  assert.ok(firstExample > 0, `CLIENTS has no section of ${page}`);
+  const setup = sections.slice(0, firstExample).join("");
+  for (const section of sections.slice(firstExample)) {
+    if (blocksOf(section).length > 0) await testSection(section, { page, setup });
+  }
 }
 
-const [node, ...guides] = (await Deno.readTextFile(`${ROOT}spec/GUIDES.md`)).split(/^(?=## )/m);
-for (const guide of guides) {
-  const [shared, ...sections] = guide.split(/^(?=### )/m);
-  if (sections.length === 0) await testSection("The guide works", node!, guide);
-  for (const section of sections) await testSection("The guide works", node! + shared, section);
+function titleOf(section: string): string {
+  return /^#+ (.+)/.exec(section)![1]!;
 }
 
-/** What comes before the first section of a chapter, and then the sections. */
-function sectionsOf(chapter: string): string[] {
-  return new RegExp(`^## ${chapter}$([^]*?)^## `, "m").exec(text)![1]!.split(/^(?=### )/m);
-}
-
-async function testSection(name: string, before: string, section: string): Promise<void> {
-  const title = /^###? (.+)/.exec(section)![1]!;
+async function testSection(
+  section: string,
+  { page, setup }: { page: string; setup: string },
+): Promise<void> {
+  const title = titleOf(section);
   const client = CLIENTS[title];
-  assert.ok(client, `what does the section "${title}" need?`);
-  const missing = unable ?? await whyNot(client);
+  assert.ok(client, `CLIENTS has no entry for the section "${title}" of ${page}`);
+  const missing = noDocs ?? await whyNot(client);
   Deno.test({
-    name: `${name}: ${title}${missing === null ? "" : ` (skipped: ${missing})`}`,
-    ignore: missing !== null,
-    fn: () => runBlocks(blocksOf(before + section), { executable: null, ...client }),
+    ...skippable(`All commands in ${page} work: ${title}`, missing),
+    fn: () => runBlocks(blocksOf(setup + section), { executable: null, ...client }),
   });
 }

@@ -7,7 +7,7 @@ import { allSettings } from "../../cli/all_settings.ts";
 import { makeServeCommand } from "../../cli/serve_options.ts";
 import { makeApp, openApiOf } from "../../server/protocols/http/app.ts";
 import { SERVED } from "../../server/protocols/kafka/frames.ts";
-import { isTestCode, readSourceTree } from "../house_rules/mod.ts";
+import { isTestCode, readSourceTree } from "../lint_rules/mod.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const FROM_KAFKA = await Deno.readTextFile(`${ROOT}spec/KAFKA.md`);

@@ -1,5 +1,5 @@
 /**
- * Lists all metrics and limits, for the documents and their tests.
+ * Lists all metrics and limits, for the documentation and its tests.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { LimitReport, MetricDescription } from "../../server/metrics/mod.ts
 import { DirectoryStore } from "../../world/real/directory_store.ts";
 import { startTestNode } from "./test_node.ts";
 
-/** Returns all metrics and limits, including those that exist only with a bucket or TLS. It starts a node for that. */
+/** Starts a node and returns all its metrics and limits, including those that exist only with a bucket or TLS. */
 export async function allMetrics(): Promise<
   { metrics: MetricDescription[]; limits: readonly LimitReport[] }
 > {

@@ -1,5 +1,5 @@
 /**
- * Fakes that the compiler checks. A test supplies only the members that the code under test uses. If one of them
+ * Type-checked fakes. A test supplies only the members that the code under test uses. If one of them
  * changes its type, the test no longer compiles.
  *
  * Prefer the real object if it is cheap to build.
@@ -7,7 +7,7 @@
  * @module
  */
 
-/** `T` with all members optional, also in nested objects, collections and the results of functions. */
+/** `T` with all members optional, including those of nested objects, collections and function results. */
 export type Fake<T> = T extends string | number | bigint | boolean | symbol | null | undefined ? T
   : T extends Uint8Array | Error ? T
   : T extends (...args: infer Args) => infer Result ? (...args: Args) => Fake<Result>
@@ -18,7 +18,7 @@ export type Fake<T> = T extends string | number | bigint | boolean | symbol | nu
   : T extends object ? { readonly [Name in keyof T]?: Fake<T[Name]> }
   : T;
 
-/** Returns `members` itself as a `T`. A member that it lacks is `undefined`. */
+/** Returns `members` itself, typed as `T`. Omitted members are `undefined`. */
 export function fake<T extends object>(members: NoInfer<Fake<T>>): T {
   return members as T;
 }

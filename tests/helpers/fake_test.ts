@@ -6,11 +6,11 @@ interface Store {
   open(): Promise<{ id: number; sizeBytes: number }>;
 }
 
-Deno.test("fake() takes some members of a type, and the compiler refuses wrong ones", async () => {
+Deno.test("fake() accepts a subset of a type's members, and the compiler rejects invalid ones", async () => {
   const store = fake<Store>({ open: () => Promise.resolve({ id: 7 }) });
   assert.equal((await store.open()).id, 7);
-  // @ts-expect-error: a wrong type, in the result of a method
+  // @ts-expect-error: the method's result has the wrong type
   fake<Store>({ open: () => Promise.resolve({ id: "7" }) });
-  // @ts-expect-error: a member that the type lacks
+  // @ts-expect-error: the type has no such member
   fake<Store>({ close() {} });
 });

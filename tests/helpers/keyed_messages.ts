@@ -1,5 +1,5 @@
 /**
- * What a reader gets of entries that a coordinator appends, for tests without a log.
+ * Converts the records that a coordinator appends into fetched messages, for tests without a log.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import {
 } from "../../server/records/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 
-/** A message of the topic of cursors. */
+/** A message of the offsets topic. */
 export type KeyedMessage = Pick<Message, "key" | "offset" | "value">;
 
-/** Packs the entries as a leader does, and reads them. */
+/** Encodes the records as a leader does, and decodes them as messages. */
 export function keyedMessagesOf(entries: KeyedMessages, firstOffset: number): KeyedMessage[] {
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
   return [...messagesOf({ bytes: batches.pack(entries, 0).bytes, firstOffset })];

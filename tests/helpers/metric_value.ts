@@ -1,5 +1,5 @@
 /**
- * Reads one metric of a node or a part in this process.
+ * Reads one metric of an in-process node or component.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { MetricRegistry, type Metrics } from "../../server/metrics/mod.ts";
 
-/** Returns the sum of the metric's samples that have these labels. It fails if there is no such metric. */
+/** Returns the sum of the metric's samples that have these labels. Fails if the metric doesn't exist. */
 export async function metricValue(
   broker: { metrics: MetricRegistry["collect"] },
   name: string,
@@ -22,7 +22,7 @@ export async function metricValue(
     .reduce((sum, row) => sum + Number(table.metrics[name]!.read(row)), 0);
 }
 
-/** The same for a part without a node. */
+/** Like {@link metricValue}, but for a component without a node. */
 export function partValue(part: { metrics: Metrics }, name: string): Promise<number> {
   const registry = new MetricRegistry();
   registry.register(part);

@@ -1,12 +1,12 @@
 /**
- * A random source for tests that expect the exact delays of a backoff.
+ * A random source for tests that expect exact backoff delays.
  *
  * @module
  */
 
 import type { Random } from "../../world/mod.ts";
 
-/** Always draws 0. */
+/** Always returns 0. */
 export const NO_JITTER: Random = {
   nextU32: () => 0,
   below: () => 0,

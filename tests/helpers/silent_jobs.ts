@@ -1,5 +1,5 @@
 /**
- * Background jobs for tests of a single part.
+ * A background job registry for tests of a single component.
  *
  * @module
  */

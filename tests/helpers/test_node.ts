@@ -1,20 +1,20 @@
 /**
- * A whole node in this process, with a disk in memory, for tests of what uses its client port.
+ * A complete in-process node with an in-memory disk, for tests of clients.
  *
  * @module
  */
 
 import { listenOnOwnerSocket, writeOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { PATIENT } from "./client/mod.ts";
+import { LONG_TIMEOUT } from "./client/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import { formatAddress, type ObjectStore, silentLogger } from "../../world/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
 
 /**
- * Starts a node on ports that the system chooses. It stops when the result is disposed. `dataDir` gets its token and its
- * socket, for `walrus cli --data-dir`.
+ * Starts a node on ephemeral ports. It stops when the result is disposed. The node creates its owner token and its
+ * socket in `dataDir`, for `walrus cli --data-dir`.
  */
 export async function startTestNode(
   changes: Partial<NodeConfig> = {},
@@ -67,7 +67,7 @@ export async function clientWithTopic(
   topic: string,
   values: readonly string[],
 ): Promise<WalrusClient> {
-  const client = await WalrusClient.connect(address, PATIENT);
+  const client = await WalrusClient.connect(address, LONG_TIMEOUT);
   await client.register(topic);
   await client.produce(topic, values);
   return client;

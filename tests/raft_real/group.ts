@@ -1,5 +1,5 @@
 /**
- * Starts Raft members as child processes and talks to them.
+ * Starts Raft members as child processes, and sends requests to them.
  *
  * @module
  */
@@ -8,9 +8,9 @@ import { findFreePorts } from "../../tools/local/mod.ts";
 import type { MemberConfig, MemberRequest, MemberState } from "./member.ts";
 
 const MEMBER = new URL("./member.ts", import.meta.url).pathname;
-/** A member that doesn't answer within this time counts as dead. */
+/** A member that doesn't respond within this time is considered down. */
 const RESPONSE_TIMEOUT_MS = 120_000;
-/** How long a new member may take to become a voter. */
+/** Timeout for a new member to become a voter. */
 const JOIN_TIMEOUT_MS = 60_000;
 
 type Unnumbered<R> = R extends MemberRequest ? Omit<R, "number"> : never;
@@ -97,7 +97,7 @@ interface Answer {
   message?: string;
 }
 
-/** A Raft group of processes on free ports, with their data in a temporary folder. */
+/** Owns the processes of a Raft group. They use free ports, and store their data in a temporary directory. */
 export class ProcessGroup {
   readonly #members = new Map<number, Member>();
   readonly #ports: Record<string, number>;
@@ -110,7 +110,7 @@ export class ProcessGroup {
     this.#ports = Object.fromEntries(findFreePorts(options.size).map((port, i) => [i + 1, port]));
   }
 
-  /** Starts `size` voters. Node 1 leads. */
+  /** Starts `size` voters, with node 1 as the leader. */
   static async start(options: { size: number; snapshotEntries: number }): Promise<ProcessGroup> {
     const folder = await Deno.makeTempDir({ prefix: "walrus-raft-" });
     const group = new ProcessGroup({ ...options, folder });
@@ -147,7 +147,7 @@ export class ProcessGroup {
     return this.#members.get(id)!.pid;
   }
 
-  /** The running member that last said that it leads. */
+  /** Returns the running member that most recently reported itself as the leader. */
   leader(): number | undefined {
     return this.ids.find((id) => this.isUp(id) && this.#members.get(id)!.role === "leader");
   }
@@ -170,7 +170,7 @@ export class ProcessGroup {
   }
 }
 
-/** Waits for some time. */
+/** Sleeps for `ms` milliseconds. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -1,6 +1,6 @@
 /**
- * A process with one Raft member: the driver, the real store and disk, and the metadata state machine. It reads
- * requests as lines of JSON from standard input, and writes responses to standard output.
+ * A process with one Raft member: the driver, the real log store and disk, and the metadata state machine. It reads
+ * requests as JSON lines from stdin, and writes responses to stdout.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { PeerWire, receiveFrames } from "./wire.ts";
 import { creation } from "../helpers/metadata/mod.ts";
 
-/** The settings of a member, as JSON in its first argument. */
+/** The configuration of a member, which is passed as JSON in the first argument. */
 export interface MemberConfig {
   id: number;
   /** The members' ports, by id. */
@@ -44,8 +44,8 @@ export interface MemberState {
   topics: number;
   /** SHA-256 of the state machine's snapshot. */
   digest: string;
-  /** Topics that this process has created more than once. */
-  madeTwice: string[];
+  /** Topics whose creation this process applied more than once. */
+  createdTwice: string[];
 }
 
 if (import.meta.main) await main(JSON.parse(Deno.args[0]!));
@@ -123,12 +123,12 @@ async function main(config: MemberConfig): Promise<void> {
       committed,
       topics: machine.state.partitions.size,
       digest: [...new Uint8Array(hash)].map((byte) => byte.toString(16).padStart(2, "0")).join(""),
-      madeTwice: [...made].filter(([, count]) => count > 1).map(([topic]) => topic),
+      createdTwice: [...made].filter(([, count]) => count > 1).map(([topic]) => topic),
     };
   }
 }
 
-/** Measures clients that propose one command after the other. */
+/** Benchmarks clients that each propose commands sequentially. */
 async function load(
   node: RaftNode,
   options: { clients: number; seconds: number },

@@ -4,12 +4,12 @@ import { MemberError, pause, ProcessGroup } from "./mod.ts";
 const COMMANDS = 500;
 const LEADER_LIVES_MS = 2000;
 const DURATION_MS = 30_000;
-/** It lasts longer if a slow machine has killed fewer leaders by then. */
+/** Minimum number of leader kills. On a slow host the test runs longer to reach it. */
 const KILLS_MIN = 7;
 const CATCH_UP_MS = 120_000;
 const CLIENTS = 4;
 
-/** Proposes a topic again and again until a leader has confirmed it. */
+/** Proposes a topic's creation, and retries until a leader confirms it. */
 async function create(group: ProcessGroup, topic: string): Promise<void> {
   while (true) {
     const leader = group.leader();
@@ -27,8 +27,8 @@ async function create(group: ProcessGroup, topic: string): Promise<void> {
   }
 }
 
-Deno.test("Raft on five processes applies each command once everywhere while leaders are killed every two seconds", async () => {
-  // So few entries that snapshots are taken during the test.
+Deno.test("Five Raft processes each apply every command once while leaders are killed every two seconds", async () => {
+  // A low snapshot threshold, so that snapshots are taken during the test.
   const group = await ProcessGroup.start({ size: 5, snapshotEntries: 150 });
   try {
     const endMs = Date.now() + DURATION_MS;
@@ -54,7 +54,7 @@ Deno.test("Raft on five processes applies each command once everywhere while lea
       while (next < COMMANDS) {
         const topic = `topic-${next++}`;
         await create(group, topic);
-        // Spread over the whole time, so that some are in flight during a kill.
+        // Spread the commands over the whole test, so that some are in flight during a kill.
         const share = DURATION_MS / COMMANDS * CLIENTS;
         await pause(2 * share * Math.random());
       }
@@ -75,7 +75,7 @@ Deno.test("Raft on five processes applies each command once everywhere while lea
     }));
     for (const state of states) {
       assert.equal(state.topics, COMMANDS + 1);
-      assert.deepEqual(state.madeTwice, []);
+      assert.deepEqual(state.createdTwice, []);
       assert.equal(state.digest, states[0]!.digest);
     }
   } finally {

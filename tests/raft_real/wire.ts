@@ -1,6 +1,6 @@
 /**
- * A minimal network between the member processes: Raft messages over TCP, which are lost while the other side is down.
- * It doesn't use the server's network, since these tests are only about Raft.
+ * A minimal TCP transport between the member processes. Raft messages are dropped while the peer is down. It doesn't
+ * use the server's RPC layer, because these tests cover only Raft.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -14,11 +14,11 @@
 import { concatBytes } from "../../world/mod.ts";
 
 const HEAD_BYTES = 8;
-/** How many bytes wait for one peer at most. Further messages are dropped. */
+/** Maximum number of bytes queued for one peer. Further messages are dropped. */
 const OUTBOX_BYTES_MAX = 16 * 1024 * 1024;
 const RECONNECT_MS = 50;
 
-/** Accepts messages until the process ends. */
+/** Receives messages until the process exits. */
 export async function receiveFrames(
   port: number,
   onMessage: (from: number, message: Uint8Array) => void,
@@ -84,7 +84,7 @@ export class PeerWire {
       try {
         await this.#serve(await Deno.connect({ hostname: "127.0.0.1", port: this.#port }));
       } catch {
-        // Refused or reset. Waiting messages are dropped.
+        // The connection was refused or reset. Queued messages are dropped.
       }
       this.#outbox = [];
       this.#outboxBytes = 0;
@@ -92,11 +92,11 @@ export class PeerWire {
     }
   }
 
-  /** Writes messages until the connection ends. */
+  /** Writes messages until the connection closes. */
   async #serve(conn: Deno.TcpConn): Promise<void> {
     conn.setNoDelay(true);
     let isOpen = true;
-    // The other side sends nothing. The end of the stream means that it is gone.
+    // The peer never sends on this connection, so EOF means that it has disconnected.
     conn.read(new Uint8Array(1)).catch(() => {}).finally(() => {
       isOpen = false;
       this.#wake();

@@ -1,12 +1,12 @@
 /**
- * The gate: everything that `.ci/run` checks.
+ * The CI gate: all checks that `.ci/run` performs.
  *
- * 1. `deno task test`, `test:cluster` and `test:kafka` run as on a machine that has only Deno: `PATH` has no other
- *    program, and the shim is not built.
- * 2. The tests of step 1 run with the shim and all programs, except for simulations.
- * 3. The other test files run with the shim and that `PATH`. A file that skips a test there runs with all programs, too.
+ * 1. `deno task test`, `test:cluster` and `test:kafka` run as on a host with only Deno installed: `PATH` contains no
+ *    other program, and the native shim is not built.
+ * 2. The tests of step 1, except for simulations, run again with the shim and the full `PATH`.
+ * 3. The remaining test files run with the shim and only Deno. A file that skips a test is rerun with the full `PATH`.
  *
- * ⛔ A failure in any of these runs fails the gate. A test that is skipped with all programs needs an accepted reason.
+ * ⛔ A failure in any of these runs fails the gate. A test skipped with the full `PATH` needs an accepted reason.
  *
  * @module
  */
@@ -29,52 +29,47 @@ import {
 } from "./suites.ts";
 import type { TestRun } from "./test_run.ts";
 
-/** Reasons to skip a test that are limits of the machine. */
+/** Skip reasons that are accepted, because they are limitations of the host. */
 const ACCEPTED_SKIPS: readonly RegExp[] = [
-  /io_uring is forbidden here|this kernel has no io_uring/,
+  /io_uring is not permitted|this kernel does not support io_uring/,
   /strace can't be used here/,
   /temporary files allow no direct writes/,
   /a (loop device|tmpfs) can't be mounted here/,
   /network namespaces can't be made here/,
   /the limit of open files is \d+/,
   /(python3|curl|Chromium|go|javac?|kcat|nginx|haproxy|psql) is not installed/,
-  /(KARAPACE_PYTHON|CONFLUENT_LIBS) is not set/, // no package manager has them
-  /versitygw is not installed/, // it takes minutes to build; gofakes3 is used
+  /(KARAPACE_PYTHON|CONFLUENT_LIBS) is not set/, // not available from any package manager
+  /versitygw is not installed/, // it takes minutes to build, so CI uses gofakes3
   /WALRUS_PREVIOUS names no older version/,
 ];
-/** Accepted, too, if `.ci/run` has no permission to install packages. */
-const NEEDS_ROOT = /(cc|liburing|Maven) is not installed|there is no (C compiler|cc)/;
-/** These unit tests use neither the shim nor other programs. They run once. */
+/** Skip reasons that are also accepted if `.ci/run` has no permission to install packages. */
+const NEEDS_ROOT = /(cc|liburing|Maven) is not installed|no C compiler|there is no cc/;
+/** Unit tests that use neither the native shim nor other programs, and therefore run only once. */
 const PURE_UNIT_TESTS = [
   "raft",
   ...[
+    "auth",
     "broker",
-    "bucket",
-    "compaction",
-    "cursors",
-    "groups",
-    "membership",
+    "cluster/membership",
+    "cluster/placement",
+    "cluster/repair",
+    "features",
     "metadata",
     "partitions",
-    "placement",
-    "queues",
-    "repair",
     "replication",
-    "transactions",
-    "users",
   ].map((folder) => `server/${folder}`),
   "storage/writing",
   "tests/checkers",
-  "tests/house_rules_test.ts",
+  "tests/lint_rules_test.ts",
   "tests/sim",
 ];
-/** The longest simulation. It runs in step 1, where its lane would otherwise wait for the other one. */
+/** The longest simulation. It runs in step 1, where its worker would otherwise be idle. */
 const SEEDS_FILE = "tests/sim/simulation_test.ts";
 const DEMO_DATA = "../shared/data/loghub";
-/** Ends the name of a step that has only Deno on its `PATH`. */
+/** Name suffix of a step that has only Deno on its `PATH`. */
 const BARE = " (only Deno)";
 
-/** The steps that documents name with `run-by: .ci/run`. */
+/** The steps that documents refer to with `run-by: .ci/run`. */
 export const DOCUMENTED_STEPS: Readonly<Record<"types" | "test", Step>> = {
   types: TYPES,
   test: taskStep("test"),
@@ -85,7 +80,7 @@ export async function runGate(run: TestRun): Promise<TestResult[]> {
   const folder = await Deno.makeTempDir({ prefix: "walrus-bare-" });
   try {
     await Deno.symlink(Deno.execPath(), `${folder}/deno`);
-    // `CACHE` is where tests look for Kafka's clients and for S3 servers.
+    // Tests look for the Kafka clients and S3 servers in `CACHE`.
     const environment = { PATH: folder, CACHE: `${folder}/cache` };
     const gate = new Gate(run, environment);
     await gate.runWithOnlyDeno();
@@ -110,14 +105,14 @@ export function judge(
     if (result.status !== "skipped") return [result];
     if (options.skipsToIgnore.has(result)) return [];
     if (isAccepted(result)) return [result];
-    const detail = `It was skipped without an accepted reason: ${result.detail}`;
+    const detail = `The test was skipped without an accepted reason: ${result.detail}`;
     return [{ ...result, status: "failed", detail }];
   });
 }
 
-/** Owns the order of the gate's steps. */
+/** Runs the gate's steps in order, and tracks the skipped tests that are rerun. */
 class Gate {
-  /** Tests that were skipped with only Deno. Each has another result, from the run of its file with all programs. */
+  /** Tests that were skipped with only Deno. Their results from the rerun with the full `PATH` count instead. */
   readonly settledSkips = new Set<TestResult>();
   readonly #run: TestRun;
   readonly #bareEnvironment: Readonly<Record<string, string>>;
@@ -165,7 +160,7 @@ class Gate {
   async #runUnitTests(): Promise<void> {
     const results = await this.#run.step(unitStep(PURE_UNIT_TESTS));
     const names = new Set(results.map(({ name }) => name));
-    // A skipped unit test that has no new result still needs an accepted reason.
+    // A skipped unit test that was not rerun still needs an accepted reason.
     for (const skip of this.settledSkips) {
       const isUnitTest = !isReal(skip.file) && !isSimulated(skip.file) && !isOfKafka(skip);
       if (isUnitTest && !names.has(skip.name)) this.settledSkips.delete(skip);
@@ -183,7 +178,7 @@ class Gate {
     await this.#run.step({ ...step, name: step.name.slice(0, -BARE.length), environment: {} });
   }
 
-  /** Runs the demo, the single executable and the suites of Kafka's clients. They mostly wait. */
+  /** Runs the demo, the single executable and the Kafka clients' test suites. They use little CPU. */
   async #runProducts(hasShim: boolean): Promise<void> {
     const demo: Step = {
       name: "demo",
@@ -194,7 +189,7 @@ class Gate {
     const executable = { WALRUS_EXECUTABLE: "dist/walrus" };
     const withoutUring = { ...executable, WALRUS_DISABLE_IO_URING: "1" };
     const protocol = fileStep("tests/cluster/protocol_test.ts");
-    // Without a shim, the tests of `packaging/` report why there is no executable.
+    // Without the shim, the tests in `packaging/` report why the executable can't be built.
     if (hasShim) {
       await this.#runInOrder([
         { name: "compile", args: ["task", "compile"], report: "exit code" },
@@ -223,7 +218,7 @@ function taskStep(task: string, ...args: string[]): Step {
   return { name: `deno task ${task}`, args: ["task", task, ...args], report: "json" };
 }
 
-/** Real log files, if they are there. Without arguments the demo takes the source files. */
+/** Returns the real log files, if they are available. Without arguments the demo uses the source files. */
 function demoFiles(): string[] {
   try {
     const names = [...Deno.readDirSync(`${ROOT}${DEMO_DATA}`)].map(({ name }) => name);

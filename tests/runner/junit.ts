@@ -1,16 +1,16 @@
 /**
- * Reads the report that `deno test --junit-path` writes. Each step of a test is a test case of its own.
+ * Parses the report that `deno test --junit-path` writes. Each test step is a separate test case.
  *
  * @module
  */
 
 import type { TestResult } from "./results.ts";
 
-/** Deno escapes `<`, `>` and `"` in all values and texts, so these patterns need no XML parser. */
+/** Deno escapes `<`, `>` and `"` in all attributes and text, so regular expressions suffice to parse the report. */
 const TEST_CASE = /<testcase name="([^"]*)" classname="([^"]*)"[^>]*?(?:\/>|>(.*?)<\/testcase>)/gs;
 const PROBLEM = /<(?:failure|error)(?: message="([^"]*)")?[^>]*?(?:\/>|>([^<]*)<)/;
 const TOTAL = /<testsuites [^>]*?tests="(\d+)"/;
-/** `skippable()` puts the reason into the test's name. */
+/** `skippable()` appends the skip reason to the test's name. */
 const SKIP_REASON = / \(skipped: (.*)\)$/s;
 const ENTITIES: Readonly<Record<string, string>> = {
   amp: "&",
@@ -23,7 +23,7 @@ const ENTITIES: Readonly<Record<string, string>> = {
 /**
  * Returns the results in a report.
  *
- * @throws {Error} if the report is incomplete, or has a test case that can't be read.
+ * @throws {Error} if the report is incomplete, or has a malformed test case.
  */
 export function parseJunit(xml: string): TestResult[] {
   const results = [...xml.matchAll(TEST_CASE)].map(([, name, file, body = ""]) =>
@@ -31,13 +31,13 @@ export function parseJunit(xml: string): TestResult[] {
   );
   const total = TOTAL.exec(xml)?.[1];
   if (results.length !== Number(total)) {
-    throw new Error(`The report announces ${total ?? "no"} tests, and has ${results.length}`);
+    throw new Error(`the report declares ${total ?? "no"} tests, but contains ${results.length}`);
   }
   return results;
 }
 
 function resultOf(body: string, test: { name: string; file: string }): TestResult {
-  // An example in a document or comment has its line numbers and an extension behind the path.
+  // The path of a documentation example has a suffix with its line numbers and a file extension.
   const file = test.file.replace(/^\.\//, "").replace(/[#$]\d+-\d+\.\w+$/, "");
   const problem = PROBLEM.exec(body);
   if (problem !== null) {

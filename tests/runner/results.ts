@@ -1,18 +1,18 @@
 /**
- * Test results, and the summary that ends every test task.
+ * Test results, and the summary that every test task prints.
  *
  * @module
  */
 
 /**
- * `skipped`: this machine can't run the test. `not run`: the run had no time left to start it. Neither counts as
- * passed.
+ * `skipped`: the host can't run the test. `not run`: the time limit was reached before the test started. Neither counts
+ * as passed.
  */
 export type Status = "passed" | "failed" | "skipped" | "not run";
 
-/** The result of one test, or of one step that has no tests of its own. */
+/** The result of one test, or of one step that contains no tests. */
 export interface TestResult {
-  /** The test's file, relative to the repository's root, or the name of its step or suite. */
+  /** The test's file, relative to the repository root, or the name of its step or suite. */
   readonly file: string;
   readonly name: string;
   readonly status: Status;
@@ -20,14 +20,14 @@ export interface TestResult {
   readonly detail: string;
 }
 
-/** Maximum number of lines for all failures together. The more failures there are, the fewer lines each one gets. */
+/** Maximum total number of lines to print for failures. They are divided evenly among the failures. */
 const FAILURE_LINES_MAX = 120;
 const LINES_PER_FAILURE_MAX = 20;
 const COLUMNS_MAX = 400;
-/** Maximum number of tests that are named for one reason to skip. The logs name all of them. */
+/** Maximum number of tests to list per skip reason. The logs list all of them. */
 const NAMES_PER_REASON_MAX = 10;
 
-/** Debian's packages, by the name that the reason for a skip gives. Others have the name of their program. */
+/** Debian packages, by the program name in a skip reason. Other packages have the same name as their program. */
 const PACKAGES: Readonly<Record<string, string>> = {
   "c compiler": "gcc libc6-dev",
   cc: "gcc libc6-dev",
@@ -40,11 +40,11 @@ const PACKAGES: Readonly<Record<string, string>> = {
   nginx: "nginx-light",
   node: "nodejs",
   script: "bsdutils",
-  versitygw: "", // Debian has none
+  versitygw: "", // not packaged in Debian
   zstd: "libzstd-dev",
 };
-/** Other reasons are limits of the machine, which no package changes. */
-const MISSING_PROGRAM = /^there is no (C compiler|cc)|^(\S+) is not installed/;
+/** Matches skip reasons about a missing program. Installing a package doesn't resolve other reasons. */
+const MISSING_PROGRAM = /^(?:there is )?no (C compiler|cc)|^(\S+) is not installed/;
 
 /** Returns the results with this status. */
 export function withStatus(results: readonly TestResult[], status: Status): TestResult[] {
@@ -52,8 +52,8 @@ export function withStatus(results: readonly TestResult[], status: Status): Test
 }
 
 /**
- * Counts a test that passed in several environments once. ⛔ Only passes are merged: a failure stays, also if the same
- * test passed elsewhere.
+ * Deduplicates tests that passed in several environments. ⛔ Only passes are merged: a failure is retained, even if the
+ * same test passed in another environment.
  */
 export function withoutRepeatedPasses(results: readonly TestResult[]): TestResult[] {
   const seen = new Set<string>();
@@ -63,7 +63,7 @@ export function withoutRepeatedPasses(results: readonly TestResult[]): TestResul
   });
 }
 
-/** Returns the lines that name what was skipped, what did not run, and what failed. */
+/** Returns the summary lines for the tests that were skipped, were not run, or failed. */
 export function describeResults(results: readonly TestResult[]): string[] {
   const notRun = withStatus(results, "not run").map(({ name, detail }) => `  ${name}: ${detail}`);
   return [
@@ -73,7 +73,7 @@ export function describeResults(results: readonly TestResult[]): string[] {
   ];
 }
 
-/** Returns the total: `12 passed, 0 failed, 3 skipped`, and what to install for the skipped tests. */
+/** Returns the totals, such as `12 passed, 0 failed, 3 skipped`, and the packages that the skipped tests need. */
 export function totalOf(results: readonly TestResult[]): string {
   const statuses: Status[] = ["passed", "failed", "skipped"];
   if (withStatus(results, "not run").length > 0) statuses.push("not run");
@@ -114,7 +114,7 @@ function describeFailures(failed: readonly TestResult[]): string[] {
   return [...lines.map(shorten), ...omitted > 0 ? [`* and ${omitted} more`] : []];
 }
 
-/** Leaves out the middle of a long line, since its end often has the last observed value. */
+/** Elides the middle of a long line. The end is preserved, because it often has the last observed value. */
 export function shorten(line: string): string {
   if (line.length <= COLUMNS_MAX) return line;
   return `${line.slice(0, COLUMNS_MAX / 2)} … ${line.slice(-COLUMNS_MAX / 2)}`;

@@ -1,7 +1,7 @@
 /**
- * Runs one step of a test run in a process of its own, and reads its results.
+ * Runs one step of a test run in a child process, and reads its results.
  *
- * ⛔ A step passes only if its process exits with 0 and its report names no failed test. Nothing is retried.
+ * ⛔ A step passes only if its process exits with 0 and its report has no failed test. Nothing is retried.
  *
  * @module
  */
@@ -13,12 +13,12 @@ import { fileURLToPath } from "node:url";
 import { parseJunit } from "./junit.ts";
 import { type TestResult, withStatus } from "./results.ts";
 
-/** The repository's root, with a trailing slash. Steps run there. */
+/** The repository root, with a trailing slash. It is the working directory of all steps. */
 export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
 
-/** After SIGINT, Deno names the tests that still run. It gets this time before SIGKILL. */
+/** Grace period between SIGINT and SIGKILL, in which Deno lists the tests that are still running. */
 const INTERRUPT_MS = 10_000;
-/** Number of output lines that explain a failure without a failed test. */
+/** Number of output lines to report if a step fails without a failed test. */
 const TAIL_LINES = 18;
 const NICENESS_MAX = 19;
 
@@ -27,43 +27,43 @@ export interface Step {
   readonly name: string;
   readonly args: readonly string[];
   /**
-   * How the step reports its tests. `junit`: it is `deno test`. `json`: it is a task that takes `--results FILE`.
-   * `exit code`: the step counts as one test.
+   * How the step reports its tests. `junit`: the step is `deno test`. `json`: the step is a task that accepts
+   * `--results FILE`. `exit code`: the step counts as one test.
    */
   readonly report: "junit" | "json" | "exit code";
-  /** The step's only test file. Deno names the file that calls `Deno.test()`, which may be a helper. */
+  /** The step's only test file. Deno's report has the file that calls `Deno.test()`, which may be a helper. */
   readonly file?: string;
-  /** Added to the environment of this process. */
+  /** Variables to add to the inherited environment. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Added to the niceness of this process. */
+  /** Increment to the inherited niceness. */
   readonly niceness?: number;
-  /** What the summary lists if the step is not run. Default: its name. */
+  /** The names to list in the summary if the step is not run. Default: the step's name. */
   readonly contents?: readonly string[];
 }
 
-/** Where and how long a step runs. */
+/** Options of {@link runStep}. */
 export interface StepOptions {
   /** The file for the step's standard output and error. */
   readonly log: string;
-  /** Stops the step, which then fails. The signal's reason is part of the error. */
+  /** Aborts and fails the step. The error includes the signal's reason. */
   readonly signal: AbortSignal;
 }
 
-/** Runs a step. Every way in which it can go wrong gives a failed result. */
+/** Runs a step. Every kind of failure is returned as a failed result. */
 export async function runStep(step: Step, { log, signal }: StepOptions): Promise<TestResult[]> {
   const report = `${log}.results`;
   await Deno.remove(report).catch(() => {});
   const exit = await runProcess(step, { args: argsOf(step, report), log, signal });
-  const problems = exit === 0 ? [] : [`It ended with ${exit}.`];
-  if (signal.aborted) problems.unshift(`It was stopped: ${signal.reason}.`);
+  const problems = exit === 0 ? [] : [`The step exited with ${exit}.`];
+  if (signal.aborted) problems.unshift(`The step was aborted: ${signal.reason}.`);
   let results: TestResult[] = [];
   try {
     results = await readResults(step, report);
-    if (results.length === 0) problems.push("It ran no test.");
+    if (results.length === 0) problems.push("The step ran no tests.");
   } catch (error) {
-    problems.push(`It left no complete report: ${(error as Error).message}.`);
+    problems.push(`Failed to read the step's report: ${(error as Error).message}.`);
   }
-  // After an uncaught error Deno reports the file's tests as cancelled. Only the output has the error.
+  // After an uncaught error, Deno reports the file's tests as cancelled. The error appears only in the output.
   const isExplained = withStatus(results, "failed").some(({ detail }) => detail !== "Cancelled");
   if (problems.length === 0 || isExplained) return results;
   const detail = [problems.join(" "), ...causeIn(await Deno.readTextFile(log))].join("\n");
@@ -83,12 +83,12 @@ async function readResults({ file, name, report }: Step, path: string): Promise<
   return parseJunit(text).map((result) => ({ ...result, file: file ?? result.file }));
 }
 
-/** Resolves to the exit code, or to the signal that ended the process. */
+/** Resolves to the exit code, or to the signal that terminated the process. */
 function runProcess(
   { environment, niceness = 0 }: Step,
   { args, log, signal }: StepOptions & { args: readonly string[] },
 ): Promise<number | string> {
-  // A file, not a pipe: a pipe stays open as long as any process that a test has left behind.
+  // Use a file, because a pipe would stay open as long as any process that a test has leaked.
   const output = openSync(log, "w");
   const child = spawn(Deno.execPath(), args, {
     cwd: ROOT,
@@ -115,7 +115,7 @@ function runProcess(
   });
 }
 
-/** Returns the lines of an output that most likely have the cause: Deno's list of errors, or else the last lines. */
+/** Returns the output lines that most likely show the cause: Deno's list of errors, or else the last lines. */
 function causeIn(output: string): string[] {
   const lines = output.split("\n").filter((line) => line.trim() !== "");
   const start = lines.indexOf(" ERRORS ") + 1;

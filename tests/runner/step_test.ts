@@ -21,7 +21,7 @@ function result(status: TestResult["status"], detail = ""): TestResult {
   return { file: "a_test.ts", name: "x", status, detail };
 }
 
-Deno.test("runStep() reads passed, failed and skipped tests, and the steps of tests", async () => {
+Deno.test("runStep() reports passed, failed and skipped tests, including test steps", async () => {
   const results = await resultsOf(`
     Deno.test('a <b> & "c"', () => console.log("FAILED | 0 passed | 7 failed"));
     Deno.test("d", (t) => t.step("e", () => { throw new Error("1 < 2"); }));
@@ -57,7 +57,7 @@ for (const [what, source, cause] of BROKEN_FILES) {
   });
 }
 
-Deno.test("runStep() fails a step that is stopped", async () => {
+Deno.test("runStep() fails a step that is aborted", async () => {
   const source = 'Deno.test("hangs", () => new Promise(() => setInterval(() => {}, 1000)));';
   const [failure] = withStatus(await resultsOf(source, AbortSignal.abort("too slow")), "failed");
   assert.match(failure!.detail, /too slow/);
@@ -78,22 +78,22 @@ Deno.test("runStep() fails a task that reports only passes, but exits with an er
     assert.deepEqual(results.map(({ status }) => status), ["failed", "passed"]);
   }));
 
-Deno.test("parseJunit() refuses a report that lacks test cases", () => {
+Deno.test("parseJunit() rejects a report with missing test cases", () => {
   const xml = '<testsuites name="t" tests="2"><testcase name="a" classname="b"></testcase>';
-  assert.throws(() => parseJunit(xml), /announces 2 tests, and has 1/);
+  assert.throws(() => parseJunit(xml), /declares 2 tests, but contains 1/);
 });
 
-Deno.test("judge() keeps a failure, also if the same test passed in another environment", () => {
+Deno.test("judge() retains a failure, even if the same test passed in another environment", () => {
   const results = [result("passed"), result("failed", "once"), result("passed")];
   const judged = judge(results, { skipsToIgnore: new Set(), canInstall: true });
   assert.deepEqual(judged.map(({ status }) => status), ["passed", "failed"]);
 });
 
-Deno.test("judge() fails a skipped test unless its reason is a limit of the machine", () => {
+Deno.test("judge() fails a skipped test unless the reason is a limitation of the host", () => {
   const settled = result("skipped", "openssl is not installed");
   const results = [
     settled,
-    result("skipped", "this kernel has no io_uring"),
+    result("skipped", "this kernel does not support io_uring"),
     result("skipped", "liburing is not installed"),
     result("skipped", "the test gives no reason"),
     result("not run", "not started within 55 minutes"),

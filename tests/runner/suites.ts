@@ -1,16 +1,16 @@
 /**
- * Which test files belong to which task, and in which order they run.
+ * Defines which test files belong to which task, and in which order they run.
  *
- * Unit tests use all processors. Tests of real processes mostly wait, and run one after the other. Simulations have
- * their own clock, so they run beside them at a lower priority.
+ * Unit tests use all CPUs. Multi-process tests are mostly idle, and run sequentially. Simulations use virtual time, so
+ * they run concurrently with those tests, at a lower priority.
  *
  * @module
  */
 
-import { plantedBugShares } from "../sim/planted_bug_shares.ts";
+import { plantedBugShards } from "../sim/planted_bug_shards.ts";
 import { ROOT, type Step } from "./step.ts";
 
-/** Folders with tests of real processes. */
+/** Directories with multi-process tests. */
 const REAL_FOLDERS = [
   "tests/cluster",
   "tests/console",
@@ -19,14 +19,14 @@ const REAL_FOLDERS = [
   "packaging",
 ];
 const PLANTED_BUGS_FILE = "tests/sim/planted_bugs_test.ts";
-/** Long simulations beside the code. They belong to `test:sim`, so that the unit tests stay short. */
+/** Long simulations that live next to the code. They belong to `test:sim`, so that the unit tests stay fast. */
 const LONG_SIMULATIONS = [
   "raft/node_power_test.ts",
   "storage/log_store_faults_test.ts",
   "storage/writing/full_disk_space_test.ts",
   "storage/writing/record_mover_test.ts",
 ];
-/** With a niceness of 19 a seed could miss its time limit. */
+/** At the maximum niceness of 19, a seed could time out. */
 const SIMULATION_NICENESS = 10;
 
 /** `deno task test` runs these files after the unit tests: at least one test of each kind. */
@@ -55,7 +55,7 @@ export const CLUSTER_FILES: readonly string[] = [
   "tests/cluster/crash_test.ts", // resilience and recovery
   "tests/cluster/shared_cursor_test.ts", // stress
   "tests/cluster/multi_topic_test.ts", // several topics
-  // The main scenarios of this one.
+  // The main scenarios of this implementation.
   "tests/cluster/kafka_producers_test.ts",
   "tests/cluster/one_port_test.ts",
   "tests/cluster/http_test.ts",
@@ -66,26 +66,26 @@ export const CLUSTER_FILES: readonly string[] = [
   "tests/cluster/tiered_storage_test.ts",
 ];
 
-/** Tests of real processes that run beside others: they have no cluster, or a network of their own. */
+/** Multi-process tests that can run concurrently with others, because they have no cluster or their own network. */
 const INDEPENDENT = [
   "packaging/",
   "tests/docs/",
   "tests/cluster/http_fuzz_test.ts",
-  "tests/cluster/partition_test.ts",
+  "tests/cluster/network_partition_test.ts",
   "tests/cluster/transaction_kills_test.ts",
 ];
 
-/** Checks types, also of the examples in comments and documents. All other steps run with `--no-check`. */
+/** Type-checks the code, including examples in comments and documents. All other steps run with `--no-check`. */
 export const TYPES: Step = { name: "types", args: ["check", "--doc"], report: "exit code" };
 
-/** The checks that run no test. */
+/** The static checks. */
 export const CHECKS: readonly Step[] = [
   TYPES,
   { name: "format", args: ["fmt", "--check"], report: "exit code" },
   { name: "lint", args: ["lint"], report: "exit code" },
 ];
 
-/** Returns the step that runs the unit tests, except for those in the files and folders of `ignored`. */
+/** Returns the step that runs the unit tests, except for the files and directories in `ignored`. */
 export function unitStep(ignored: readonly string[] = []): Step {
   const simulations = largeFiles().filter(isSimulated);
   const ignore = `--ignore=${[...REAL_FOLDERS, ...simulations, "dist", ...ignored].join(",")}`;
@@ -93,7 +93,7 @@ export function unitStep(ignored: readonly string[] = []): Step {
   return { name: "unit tests", args, report: "junit" };
 }
 
-/** Whether a file has tests of real processes. */
+/** Whether a file has multi-process tests. */
 export function isReal(path: string): boolean {
   return REAL_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
 }
@@ -113,13 +113,13 @@ export function largeFiles(): string[] {
     .filter((path) => path.endsWith("_test.ts") && (isReal(path) || isSimulated(path))).sort();
 }
 
-/** Steps that wait for a lane. */
+/** Steps that are waiting for a worker. */
 export interface Queues {
   readonly real: Step[];
   /** See {@link INDEPENDENT}. */
   readonly independent: Step[];
   readonly simulated: Step[];
-  /** They run last, so they are the first to be left out on a slow machine. */
+  /** These run last, so they are the first to be dropped on a slow host. */
   readonly plantedBugs: Step[];
 }
 
@@ -139,7 +139,7 @@ export function fileStep(path: string): Step {
 export function queuesOf(files: readonly string[], stepOf = fileStep): Queues {
   const isIndependent = (path: string) => INDEPENDENT.some((start) => path.startsWith(start));
   const simulated = files.filter((path) => isSimulated(path) && path !== PLANTED_BUGS_FILE);
-  const shares = files.includes(PLANTED_BUGS_FILE) ? plantedBugShares(Date.now()) : [];
+  const shares = files.includes(PLANTED_BUGS_FILE) ? plantedBugShards(Date.now()) : [];
   const planted = stepOf(PLANTED_BUGS_FILE);
   return {
     real: files.filter((path) => isReal(path) && !isIndependent(path)).map(stepOf),
@@ -154,7 +154,7 @@ export function queuesOf(files: readonly string[], stepOf = fileStep): Queues {
   };
 }
 
-/** Runs all steps in two lanes. Each lane takes its next step from the first of its queues that has one. */
+/** Runs all steps on two workers. Each worker takes its next step from its first non-empty queue. */
 export async function runQueues(
   { independent, plantedBugs, real, simulated }: Queues,
   runStep: (step: Step) => Promise<unknown>,

@@ -9,20 +9,20 @@
 import { shorten, type TestResult, withStatus } from "./results.ts";
 import { ROOT, runStep, type Step } from "./step.ts";
 
-/** A step that takes longer hangs, also on a slow machine. */
+/** Timeout of a step. Even on a slow host, a step that takes longer has hung. */
 const STEP_MINUTES_MAX = 45;
-/** If no step has ended for this time, the run names the steps in progress. */
+/** If no step completes for this interval, the run prints the steps in progress. */
 const PROGRESS_MS = 20_000;
-/** Number of lines that are shown of a failed step's output, if the run shows any. */
+/** Maximum number of output lines to print for a failed step, with `showsOutput`. */
 const OUTPUT_LINES_MAX = 600;
 
-/** The limits of a run. */
+/** Options of a {@link TestRun}. */
 export interface TestRunOptions {
-  /** The folder for the steps' output, relative to the repository's root. It is emptied first. */
+  /** Directory for the steps' output, relative to the repository root. It is emptied first. */
   readonly logs: string;
-  /** No step starts after this time, in minutes. The steps that are left are reported as not run. */
+  /** No step starts after this many minutes. The remaining steps are reported as not run. */
   readonly startMinutesMax: number;
-  /** Print the output of failed steps. For CI, where nobody can open the logs. */
+  /** Whether to print the output of failed steps. CI needs it, because its log files are not accessible. */
   readonly showsOutput: boolean;
 }
 
@@ -44,12 +44,12 @@ export class TestRun {
     Deno.unrefTimer(setInterval(() => this.#maybeShowProgress(), PROGRESS_MS / 4));
   }
 
-  /** Minutes until no more steps start. */
+  /** Minutes left in which steps may start. */
   get startMinutesLeft(): number {
     return this.#options.startMinutesMax - (performance.now() - this.#startMs) / 60_000;
   }
 
-  /** Stops the steps in progress, which fail, and starts no others. */
+  /** Aborts and fails the steps in progress, and starts no further steps. */
   stop(reason: string): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort(reason);
@@ -73,7 +73,7 @@ export class TestRun {
     const log = `${this.#options.logs}/${step.name.replaceAll(/[^\w.-]+/g, "-")}.log`;
     const startMs = performance.now();
     const timeout = new AbortController();
-    const reason = `a step may take ${STEP_MINUTES_MAX} minutes`;
+    const reason = `it timed out after ${STEP_MINUTES_MAX} minutes`;
     const timer = setTimeout(() => timeout.abort(reason), STEP_MINUTES_MAX * 60_000);
     const signal = AbortSignal.any([this.#stop.signal, timeout.signal]);
     this.#running.set(step.name, `${ROOT}${log}`);
@@ -104,7 +104,7 @@ export class TestRun {
   #maybeShowProgress(): void {
     if (performance.now() - this.#lastLineMs < PROGRESS_MS || this.#running.size === 0) return;
     const steps = [...this.#running].map(([name, log]) => {
-      // Only for display. Results come from the step's report.
+      // This count is only for display. The results come from the step's report.
       const passed = Deno.readTextFileSync(log).split(" ... ok (").length - 1;
       return passed > 0 ? `${name} (${passed} passed)` : name;
     });

@@ -1,5 +1,5 @@
 /**
- * What an administrator does at a node while the simulation kills and pauses nodes.
+ * Admin calls to a node that the simulation may kill or pause at any time.
  *
  * @module
  */
@@ -9,18 +9,18 @@ import { sleep } from "../../world/mod.ts";
 import type { SimClock } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 
-/** Like a client that gives up, milliseconds. */
+/** Request timeout, in milliseconds. */
 const RESPONSE_TIMEOUT_MS = 12_000;
 
-/** Calls the broker of a machine's node, as HTTP does. Rejects if none runs there, or if no answer comes in time. */
+/** Calls the broker of a machine's node, as an HTTP handler does. Rejects if the node is down or the call times out. */
 export async function administer<T>(
   clock: SimClock,
   machine: Machine,
   call: (broker: Broker) => Promise<T>,
 ): Promise<T> {
   if (machine.node === null) throw new Error("no node runs there");
-  const answer = call(machine.node.broker); // if it throws, nobody would wait for the timer
-  const isLate = new Error("no answer came in time");
+  const response = call(machine.node.broker); // before the timer starts: a throw would leave its rejection unhandled
+  const isLate = new Error("the request timed out");
   const late = sleep(clock, RESPONSE_TIMEOUT_MS).then(() => Promise.reject(isLate));
-  return await Promise.race([answer, late]);
+  return await Promise.race([response, late]);
 }

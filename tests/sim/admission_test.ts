@@ -8,10 +8,10 @@ import { metricValue } from "../helpers/metric_value.ts";
 import { connectTo, encodeHttpRequest, type HttpRequest, sendHttp } from "./http_client.ts";
 import { SmallNode } from "./small_node.ts";
 
-/** The smallest budget has room for one such message, or request. */
+/** The smallest memory budget fits one message or request of this size. */
 const LONG = "x".repeat(6e6);
 
-/** Sends the first bytes of a request, or all. The client reads nothing. */
+/** Sends a request, or only its first bytes, from a client that never reads the response. */
 async function stall(small: SmallNode, request: HttpRequest, bytes = Infinity): Promise<void> {
   const connection = await small.clock.settle(connectTo(small, "n1"));
   await small.clock.settle(connection.write(encodeHttpRequest(request).subarray(0, bytes)));
@@ -28,7 +28,7 @@ async function sendBehindStalled(small: SmallNode, request: HttpRequest) {
   return await small.clock.settle(response, { maxMs: 2 * STALL_MS_MAX.sameOwner });
 }
 
-Deno.test("A long job that finds no memory keeps its attempt, and comes after a stalled reader is evicted", async () => {
+Deno.test("A large queue message that waits for memory loses no delivery attempt, and arrives after a stalled client is evicted", async () => {
   const small = await SmallNode.start(1);
   for (const key of ["a", "b"]) {
     await small.append(keyedBatch([{ key, value: LONG }], { codec: "zstd" }));
@@ -48,7 +48,7 @@ Deno.test("A long job that finds no memory keeps its attempt, and comes after a 
   await small.finish();
 });
 
-Deno.test("A fetch of a long batch comes after a stalled reader is evicted, whatever its limit", async () => {
+Deno.test("A fetch of a large batch completes after a stalled client is evicted, regardless of its size limit", async () => {
   const small = await SmallNode.start(1);
   await small.append(keyedBatch([{ key: "a", value: LONG }], { codec: "zstd" }));
   const request = { line: "GET /v1/topics/busy/batches?offset=0&maxBytes=1" };
@@ -57,7 +57,7 @@ Deno.test("A fetch of a long batch comes after a stalled reader is evicted, what
   await small.finish();
 });
 
-Deno.test("Only the route for messages takes lines, whose length has no limit", async () => {
+Deno.test("Only the messages route accepts a stream of lines with unlimited length", async () => {
   const small = await SmallNode.start(1), body = keyedBatch([{ key: "k", value: "v" }]);
   const headers = { "content-type": "application/x-ndjson" };
   for (
@@ -69,7 +69,7 @@ Deno.test("Only the route for messages takes lines, whose length has no limit", 
   await small.finish();
 });
 
-Deno.test("A long request comes after a client that has stopped sending is evicted", async () => {
+Deno.test("A large request is served after a client that stopped sending is evicted", async () => {
   const small = await SmallNode.start(1);
   const request = { line: "POST /v1/topics/busy/messages?key=k", body: LONG };
   await stall(small, request, 1000);
@@ -78,12 +78,12 @@ Deno.test("A long request comes after a client that has stopped sending is evict
   await small.finish();
 });
 
-Deno.test("A long job stays with its lease if its return is refused", async () => {
+Deno.test("A large queue message stays leased if the attempt to return it is rejected", async () => {
   const small = await SmallNode.start(1), { clock, node } = small;
   await small.append(keyedBatch([{ key: "a", value: LONG }], { codec: "zstd" }));
-  const { memory } = node.inspect(), pool = memory.pool("longMessages");
+  const { memory } = node.inspect(), pool = memory.pool("largeMessages");
   const connection = new ClientConnection(connectedEnds()[0]);
-  const budgets = { ...testBudgets(clock), memory, longMessages: pool };
+  const budgets = { ...testBudgets(clock), memory, largeMessages: pool };
   const admission = new Admission({ budgets, clock, connection }, { decompresses: true });
   let returns = 0;
   const giveBack = () => {
@@ -110,16 +110,16 @@ Deno.test("A long job stays with its lease if its return is refused", async () =
   await small.finish();
 });
 
-Deno.test("Event streams that wait for messages delay no other request", async () => {
+Deno.test("Idle event streams do not delay other requests", async () => {
   const small = await SmallNode.start(1000), { clock } = small;
-  // Together they are estimated at more than the share for the state of requests.
+  // Their combined estimate exceeds the memory share for request state.
   const line = "GET /v1/topics/busy/messages/live?partition=0";
   for (let i = 0; i < 12; i++) await stall(small, { line });
   assert.ok(!small.hasWaiters);
   await clock.settle(small.node.stop());
 });
 
-Deno.test("A node refuses queues whose partitions exceed its memory, also concurrent ones", async () => {
+Deno.test("A node rejects queues whose partitions exceed its memory, even if they are created concurrently", async () => {
   const small = await SmallNode.start(2000), { clock, node: { broker } } = small;
   const create = (index: number) =>
     broker.queues.create({ queue: `q${index}`, topic: "busy" }, { isShareGroup: false });
@@ -131,11 +131,11 @@ Deno.test("A node refuses queues whose partitions exceed its memory, also concur
   await small.finish();
 });
 
-Deno.test("The reservations of some clients don't hide the buffers of others", async () => {
+Deno.test("Memory reservations of some clients do not mask the buffers of other clients", async () => {
   const small = await SmallNode.start(1), { clock, node } = small;
   const { memory } = node.inspect(), frameBytes = 120_000;
-  const other = memory.pool("longRequests").charge(16e6, "other");
-  // An unfinished frame of the text protocol, too short for a reservation.
+  const other = memory.pool("largeRequests").charge(16e6, "other");
+  // An incomplete frame of the text protocol, too small to need a reservation.
   const frame = new Uint8Array(frameBytes);
   new DataView(frame.buffer).setUint32(0, frameBytes, true);
   for (let i = 0; i < 200; i++) {
@@ -150,7 +150,7 @@ Deno.test("The reservations of some clients don't hide the buffers of others", a
   await clock.settle(node.stop());
 });
 
-Deno.test("A long value arrives whole by each route that returns messages", async () => {
+Deno.test("Every route that returns messages returns a large value completely", async () => {
   const small = await SmallNode.start(1), value = '😀"'.repeat(300_000);
   await small.append(keyedBatch([{ key: "k", value }], { codec: "zstd" }));
   const ask = async (method: string, path: string) =>

@@ -1,9 +1,10 @@
 /**
- * A simulated cluster that is a year old, made in seconds: three nodes in three zones, terabytes of sealed segments on their
- * drives, millions of segments in the bucket, and offsets above 2^32. `tests/helpers/aged/` writes its parts.
+ * Builds a simulated one-year-old cluster in seconds: three nodes in three zones, terabytes of sealed segments on their
+ * drives, millions of segments in the bucket, and offsets above 2^32. `tests/helpers/aged/` generates the data.
  *
- * ⚠ The frames of the old replicas are zeroes, so a read finds them corrupt. The scrub and moves are off. Repair copies
- * nothing while each zone has one node, or while all nodes run. Offloaded segments can be read.
+ * ⚠ The frames of the old replicas are all zeroes, so a read reports them as corrupt. The scrub and replica moves are
+ * disabled. Repair copies nothing while each zone has one node, or while all nodes are up. Offloaded segments are
+ * readable.
  *
  * @module
  */
@@ -23,13 +24,13 @@ import { CLIENT_PORT, type Machine, RAFT_PORT } from "./machine.ts";
 import { SeededRandom, type SimClock, SimDrive, SparseInode } from "./world/mod.ts";
 
 const MIB = 2 ** 20;
-/** The nodes that have the old data. */
+/** The nodes that hold the old data. */
 export const AGED_NODES: readonly number[] = [1, 2, 3];
 const ZONES = ["a", "b", "c"];
-/** Duration of a request to the bucket, milliseconds. It bounds the background work of a simulated second. */
+/** Latency of a bucket request, in milliseconds. It limits the background work per simulated second. */
 const BUCKET_LATENCY_MS = 20;
 
-/** Limits for new files. Each takes its whole size in memory, and a full disk must fill it first. */
+/** Size limits for new files. Each file is fully allocated in memory, and a full-disk test must fill it first. */
 const SMALL_FILES = {
   fileBytesMin: 2 * MIB,
   fileBytesMax: 2 * MIB,
@@ -39,10 +40,10 @@ const SMALL_FILES = {
 
 /** The size of an aged cluster. */
 export interface AgedSize {
-  /** On each of the three nodes. */
+  /** Data on each of the three nodes. */
   readonly terabytes: number;
   readonly partitions: number;
-  /** Segments of the cluster that only the bucket has. */
+  /** Total number of offloaded segments. */
   readonly offloaded: number;
   readonly segmentMib: number;
 }
@@ -51,13 +52,13 @@ export interface AgedSize {
 export interface AgedCluster extends DirectedCluster {
   readonly aged: Aged;
   readonly clusterId: string;
-  /** Segments of each partition that only the bucket has, and those that the drives have, too. */
+  /** Number of offloaded and of local segments per partition. */
   readonly segments: { readonly offloaded: number; readonly held: number };
-  /** The bucket, with its latency. */
+  /** The object store, with simulated latency. */
   readonly store: ObjectStore;
 }
 
-/** Writes the drives and the bucket. No node runs yet. Machines 4 and 5 are empty, and in the zones of 1 and 2. */
+/** Populates the drives and the bucket. Starts no node. Machines 4 and 5 are empty, and in the zones of 1 and 2. */
 export async function agedCluster(
   seed: string,
   { onLine, ...size }: AgedSize & { onLine?: ((line: string) => void) | undefined },
@@ -117,7 +118,7 @@ export async function agedCluster(
   return { ...cluster, aged, clusterId, segments, store };
 }
 
-/** The defaults of a real node, where the simulation has tiny ones. */
+/** Replaces the simulation's tiny limits with the production defaults. */
 function configure(machine: Machine): void {
   machine.location = { zone: ZONES[(machine.nodeId - 1) % ZONES.length]! };
   machine.settings = {
@@ -137,7 +138,7 @@ function configure(machine: Machine): void {
   };
 }
 
-/** All nodes have the same replicas and the same Raft log, so one store is written, and copied. */
+/** All nodes have the same replicas and Raft log, so this writes one log store and copies it. */
 async function writeStores(
   machines: readonly Machine[],
   { aged, ...world }: { aged: Aged; clock: SimClock; random: SeededRandom },

@@ -1,6 +1,7 @@
 /**
- * What an aged cluster (`aged_cluster.ts`) must survive: a restart, the loss of a zone, full disks, a join and a restore. The
- * steps run in this order on one cluster, since its start costs seconds. After each, all acknowledged messages are read back.
+ * The test steps for an aged cluster (`aged_cluster.ts`): a restart, a zone outage, full disks, a join and a restore.
+ * They run in this order on one cluster, because its startup takes seconds. Each step ends by reading back all
+ * acknowledged messages.
  *
  * @module
  */
@@ -25,14 +26,14 @@ import type { Machine } from "./machine.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const MIB = 2 ** 20;
-/** Maximum duration of one wait, and the time between two attempts, in simulated milliseconds. */
+/** Timeout of one wait, and the retry interval, in simulated milliseconds. */
 const WAIT_MS_MAX = 300_000;
 const RETRY_MS = 500;
-/** All partitions take messages again so long after the loss of a zone, in simulated milliseconds. */
+/** All partitions must accept writes within this time after a zone fails, in simulated milliseconds. */
 const FAILOVER_MS_MAX = 5000;
 const FILLER = keyedBatch([{ key: null, value: "x".repeat(200_000) }]);
 
-/** The steps, and the messages that they have written. */
+/** Runs the steps and tracks the messages that they produce. */
 export class AgedSteps {
   readonly #cluster: AgedCluster;
   readonly #old: readonly Machine[];
@@ -47,7 +48,7 @@ export class AgedSteps {
     this.#partitions = [...cluster.aged.state.partitions.keys()];
   }
 
-  /** By name, in their order. */
+  /** The steps by name, in execution order. */
   get all(): [name: string, run: () => Promise<void>][] {
     return [
       ["it starts, and serves old and new messages", () => this.#start()],
@@ -196,7 +197,7 @@ export class AgedSteps {
     await this.#settle(Promise.all([old, ...this.#acknowledged].map(read)));
   }
 
-  /** All messages can be read, `check` becomes quiet, and the old replicas are untouched. */
+  /** Verifies that all messages are readable, `check` reports no problems, and the old replicas are unchanged. */
   async #mustBeWhole(machine: Machine): Promise<void> {
     await this.#mustRead(machine);
     await this.#insist(machine, async (broker) => {
@@ -221,7 +222,7 @@ export class AgedSteps {
     assert.deepEqual([this.#cluster.failures, aged.bucket.deleted.size], [[], 0]);
   }
 
-  /** Repeats a call until it succeeds, as a client does. */
+  /** Retries a call until it succeeds, as a client does. */
   async #retry<T>(machine: Machine, call: (broker: Broker) => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
     for (const endMs = clock.nowMs() + WAIT_MS_MAX / 4;; await sleep(clock, RETRY_MS)) {

@@ -1,5 +1,6 @@
 /**
- * The backup in single situations: what is in the bucket when. Segments have four messages, and a round is due each second.
+ * Directed tests of what the backup writes to the bucket, and when. Segments hold four messages, and a backup cycle
+ * runs every second.
  *
  * @module
  */
@@ -53,14 +54,14 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
     raftLeader: () => running().find(({ node }) => node!.inspect().raft.role === "leader")!,
     open: (name = "t") => openSegmentOf(inspect().metadata.partitions.get(name)!),
     names: (part: string) => bucket.names().filter((name) => name.includes(`/${part}`)),
-    /** The values count from 0. */
+    /** Appends messages with consecutive values, starting at 0. */
     write: async (count: number, { key = "", name = "t" } = {}) => {
       for (const end = written + count; written < end; written++) {
         const batch = keyedBatch([{ key: key || `${written}`, value: `${written}` }]);
         await cluster.administer((b) => b.openAppends().append(name, batch), running()[0]!.host);
       }
     },
-    /** Waits for a round that began after the call. */
+    /** Waits for a backup cycle that starts after this call. */
     backedUp: async () => {
       const sinceMs = clock.nowMs();
       await until(() => inspect().backup!.backupLagMs < clock.nowMs() - sinceMs - 10);
@@ -69,7 +70,7 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
   };
 }
 
-/** For each moment, the partition's values in the bucket. A `?` stands for what is missing. */
+/** Returns the partition's values in each restore point. A `?` marks missing data. */
 async function contentsOf(original: SimBucket, name = "t"): Promise<string[]> {
   const bucket = original.copy(), folder = bucket.names()[0]?.split("/")[0] ?? "none";
   const contents: string[] = [];
@@ -133,7 +134,7 @@ async function mustAllBeComplete(bucket: SimBucket, name = "t"): Promise<void> {
   assert.deepEqual((await contentsOf(bucket, name)).filter((values) => values.includes("?")), []);
 }
 
-Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster writes nothing", async () => {
+Deno.test("Backup: a restore point contains all acknowledged messages, and an idle cluster writes nothing", async () => {
   const cluster = await setUp("plain");
   const { backedUp, bucket, clock, inspect, names, newest, write } = cluster;
   for (const count of [2, 3, 9]) {
@@ -157,7 +158,7 @@ Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster w
   cluster.finish();
 });
 
-Deno.test("Backup: a node's partitions share an object, and a long piece has its own", async () => {
+Deno.test("Backup: a node's partitions share one object, and a large chunk gets its own", async () => {
   const { ask, backedUp, finish, names, newest, write } = await setUp("shared", "partitions=30", {
     pieceBytes: 2000,
   });
@@ -173,7 +174,7 @@ Deno.test("Backup: a node's partitions share an object, and a long piece has its
   finish();
 });
 
-Deno.test("Backup: no moment is written while an upload fails, and nothing is skipped", async () => {
+Deno.test("Backup: no restore point is written while an upload fails, and no data is skipped", async () => {
   const { backedUp, bucket, clock, finish, inspect, newest, write } = await setUp("outage");
   await write(1);
   await backedUp();
@@ -187,7 +188,7 @@ Deno.test("Backup: no moment is written while an upload fails, and nothing is sk
   await write(7);
   await clock.runFor(30 * EVERY_MS);
   assert.ok(inspect().backup!.backupLagMs > 35 * EVERY_MS);
-  // Each write is done, and nobody hears of it.
+  // Each write succeeds, but its response is lost.
   bucket.intercept = ({ kind }) => kind === "put" ? "lost" : undefined;
   await backedUp();
   assert.deepEqual([await newest(), inspect().backup!.error], [upTo(10), null]);
@@ -195,7 +196,7 @@ Deno.test("Backup: no moment is written while an upload fails, and nothing is sk
   finish();
 });
 
-Deno.test("Backup: with too many segments for a round, their objects come first", async () => {
+Deno.test("Backup: segment objects are uploaded first if there are too many segments for one cycle", async () => {
   const cluster = await setUp("backlog", "", { sealedUploadsMax: 2 });
   const { backedUp, bucket, inspect, names, newest, until, write } = cluster;
   await backedUp();
@@ -210,7 +211,7 @@ Deno.test("Backup: with too many segments for a round, their objects come first"
   cluster.finish();
 });
 
-Deno.test("Backup: a segment that is damaged on all nodes is a hole, and moments go on", async () => {
+Deno.test("Backup: a segment that is corrupt on all nodes becomes a hole, and restore points continue", async () => {
   const cluster = await setUp("damaged", "rf=1");
   const { backedUp, bucket, inspect, machines, names, newest, open, until, write } = cluster;
   await backedUp();
@@ -229,7 +230,7 @@ Deno.test("Backup: a segment that is damaged on all nodes is a hole, and moments
   cluster.finish();
 });
 
-Deno.test("Backup: a large topic that joins it is silent, and the others have their moments", async () => {
+Deno.test("Backup: restore points of other topics continue during the initial upload of a large topic", async () => {
   const cluster = await setUp("joins", "", { silentMs: 2000, sharedBytes: 500, pieceBytes: 200 });
   const { administer, ask, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
   assert.equal(await ask("REGISTER large remote_storage_enable=false"), "OK");
@@ -250,12 +251,12 @@ Deno.test("Backup: a large topic that joins it is silent, and the others have th
   cluster.finish();
 });
 
-Deno.test("Backup: a node with another directory gets no uploads, and a sweep follows", async () => {
+Deno.test("Backup: a node with a different backup directory is assigned no uploads, and a sweep follows", async () => {
   const cluster = await setUp("unshared", "partitions=3 rf=1");
   const { backedUp, bucket, clock, machines, newest, open, raftLeader, write } = cluster;
   const name = ["t", "t/1", "t/2"].find((each) => open(each).leader !== raftLeader().nodeId)!;
   const { host, nodeId } = machines[open(name).leader - 1]!;
-  // What it writes is nowhere.
+  // Its writes never reach the real bucket.
   bucket.onChange = ({ from, name }) => void (from === host && bucket.objects.delete(name));
   machines[nodeId - 1]!.kill();
   machines[nodeId - 1]!.start();
@@ -277,7 +278,7 @@ Deno.test("Backup: a node with another directory gets no uploads, and a sweep fo
   cluster.finish();
 });
 
-Deno.test("Sweep: a clock of the bucket that jumps a month ahead deletes nothing", async () => {
+Deno.test("Sweep: nothing is deleted when the object store's clock jumps a month ahead", async () => {
   const { backedUp, bucket, clock, finish, names, write } = await setUp("jump", "", SWEEPS);
   for (let left = 3; left > 0; left--) {
     await write(1);
@@ -292,7 +293,7 @@ Deno.test("Sweep: a clock of the bucket that jumps a month ahead deletes nothing
   finish();
 });
 
-Deno.test("Backup: others plan and upload for nodes that don't reach the bucket", async () => {
+Deno.test("Backup: other nodes plan and upload for nodes that cannot reach the bucket", async () => {
   const { backedUp, bucket, finish, newest, open, raftLeader, write } = await setUp("cut off");
   await write(1);
   const cutOff = [raftLeader().host, `n${open().leader}`];
@@ -303,7 +304,7 @@ Deno.test("Backup: others plan and upload for nodes that don't reach the bucket"
   finish();
 });
 
-Deno.test("Backup: the next planner goes on where the newest moment ends", async () => {
+Deno.test("Backup: a new planner resumes from the latest restore point", async () => {
   const cluster = await setUp("next planner", "partitions=3");
   const { backedUp, bucket, names, newest, open, raftLeader, write } = cluster;
   const name = ["t", "t/1", "t/2"].find((each) => open(each).leader !== raftLeader().nodeId)!;
@@ -322,7 +323,7 @@ Deno.test("Backup: the next planner goes on where the newest moment ends", async
   cluster.finish();
 });
 
-Deno.test("Backup: moments go on without a partition whose only replica is down, and say so", async () => {
+Deno.test("Backup: restore points are marked partial while the only replica of a partition is down", async () => {
   const cluster = await setUp("silent", "partitions=3 rf=1");
   const { backedUp, inspect, machines, newest, open, until, write } = cluster;
   const [lost, other] = [3, 1].map((id) => ["t", "t/1", "t/2"].find((n) => open(n).leader === id)!);
@@ -342,7 +343,7 @@ Deno.test("Backup: moments go on without a partition whose only replica is down,
 for (
   const settings of ["cleanup_policy=compact min_cleanable_dirty_ratio=0", "retention_entries=1"]
 ) {
-  Deno.test(`Backup: logs that go during a slow round are in its moment: ${settings}`, async () => {
+  Deno.test(`Backup: logs that are deleted during a slow cycle are still in its restore point: ${settings}`, async () => {
     const { backedUp, bucket, clock, finish, inspect, write } = await setUp("withheld", settings);
     await backedUp();
     bucket.latencyMs = { min: 200, max: 200 };
@@ -364,7 +365,7 @@ for (
 
 const TABLE = "cleanup_policy=compact min_cleanable_dirty_ratio=0";
 
-/** Makes the uploads of objects with this text in their names take so long. */
+/** Delays the upload of every object whose name contains the given string. */
 function delayUploads(
   { bucket, clock }: Awaited<ReturnType<typeof setUp>>,
   { ms, text }: { text: string; ms: number },
@@ -375,7 +376,7 @@ function delayUploads(
       : undefined;
 }
 
-Deno.test("Backup: each restore point has the whole table while compaction uploads slowly", async () => {
+Deno.test("Backup: every restore point has all keys of a compacted topic while compaction uploads are slow", async () => {
   const settings = `${TABLE} min_compaction_lag_ms=3600000`;
   const cluster = await setUp("slow table", settings, { silentMs: 2000 });
   const { administer, ask, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
@@ -403,7 +404,7 @@ Deno.test("Backup: each restore point has the whole table while compaction uploa
   cluster.finish();
 });
 
-Deno.test("Backup: a message that the bucket lacks replaces no value, and check says that compaction waits", async () => {
+Deno.test("Backup: a message that is not backed up replaces no value, and check reports that compaction is blocked", async () => {
   const cluster = await setUp("table without bucket", TABLE, { silentMs: 2000 });
   const { administer, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
   const table = () => inspect().metadata.partitions.get("t")!;
@@ -413,7 +414,7 @@ Deno.test("Backup: a message that the bucket lacks replaces no value, and check 
   await write(4);
   await until(() => table().compaction.cleanedBefore === 4);
   await backedUp();
-  // Only logs that compaction has written reach the bucket.
+  // Only the uploads of compacted segments succeed.
   bucket.intercept = ({ kind, name }) => {
     const generation = parseSegmentObjectName(name)?.generation;
     return kind === "put" && (generation === 0 || name.includes("/tail/")) ? "refused" : undefined;
@@ -432,7 +433,7 @@ Deno.test("Backup: a message that the bucket lacks replaces no value, and check 
   cluster.finish();
 });
 
-Deno.test("Backup: $offsets is compacted without the bucket, and no restore point has a part of it", async () => {
+Deno.test("Backup: $offsets is compacted without the bucket, and no restore point has an incomplete copy of it", async () => {
   const cluster = await setUp("cursors without bucket", "", { silentMs: 2000 });
   const { backedUp, bucket, clock, inspect, until, write } = cluster;
   const cursors = () => inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!;
@@ -455,7 +456,7 @@ Deno.test("Backup: $offsets is compacted without the bucket, and no restore poin
   cluster.finish();
 });
 
-Deno.test("Backup: a round that stood still for too long leaves no moment", async () => {
+Deno.test("Backup: a cycle that is paused past its deadline writes no restore point", async () => {
   const { backedUp, bucket, clock, finish, names, until, write } = await setUp("late", "", SWEEPS);
   await backedUp();
   let held: string | undefined;
@@ -471,7 +472,7 @@ Deno.test("Backup: a round that stood still for too long leaves no moment", asyn
   finish();
 });
 
-Deno.test("Sweep: it rewrites the tail, and deletes a topic only with its last moment", async () => {
+Deno.test("Sweep: rewrites tail objects, and deletes a topic only with its last restore point", async () => {
   const cluster = await setUp("sweep", "", SWEEPS);
   const { ask, backedUp, bucket, clock, names, newest, write } = cluster;
   assert.equal(await ask("REGISTER u"), "OK");
@@ -499,7 +500,7 @@ Deno.test("Sweep: it rewrites the tail, and deletes a topic only with its last m
   cluster.finish();
 });
 
-Deno.test("Sweep: it rewrites a busy partition only when that stops sealing, and deletes in batches", async () => {
+Deno.test("Sweep: rewrites a busy partition only after it stops sealing segments, and deletes in batches", async () => {
   const cluster = await setUp("busy", "", { ...SWEEPS, sweepEveryMs: 10_000, pieceBytes: 250 });
   const { backedUp, bucket, names, newest, until, write } = cluster;
   const swept = () => {
@@ -523,7 +524,7 @@ Deno.test("Sweep: it rewrites a busy partition only when that stops sealing, and
   cluster.finish();
 });
 
-Deno.test("Sweep: what has vanished or is archived is uploaded again, or reported", async () => {
+Deno.test("Sweep: missing or archived objects are uploaded again or reported", async () => {
   const cluster = await setUp("vanished", "local_retention_ms=3600000", SWEEPS);
   const { administer, bucket, clock, inspect, names, newest, until, write } = cluster;
   await write(14);
@@ -547,7 +548,7 @@ Deno.test("Sweep: what has vanished or is archived is uploaded again, or reporte
   cluster.finish();
 });
 
-Deno.test("Backup: a cluster stops when a name of its own has other bytes", async () => {
+Deno.test("Backup: stops if one of the cluster's objects has unexpected content", async () => {
   const { backedUp, bucket, clock, finish, inspect, names, until, write } = await setUp("copy");
   await write(5);
   await until(() => names("segments/").length > 0);
@@ -566,7 +567,7 @@ Deno.test("Backup: a cluster stops when a name of its own has other bytes", asyn
   finish();
 });
 
-Deno.test("Backup: a copy of all machines finds that the bucket is ahead, before it writes", async () => {
+Deno.test("Backup: a clone of the cluster detects that the bucket is ahead before it writes", async () => {
   const [original, copy] = [await setUp("twins"), await setUp("twins")];
   await original.write(10);
   await original.backedUp();
@@ -584,7 +585,7 @@ Deno.test("Backup: a copy of all machines finds that the bucket is ahead, before
   copy.finish();
 });
 
-Deno.test("segment.ms seals a quiet segment of any topic", async () => {
+Deno.test("segment.ms seals an idle segment of any topic", async () => {
   const { clock, finish, names, open, write } = await setUp("segment.ms", "segment_ms=5000");
   await write(1);
   await clock.runFor(4000);

@@ -29,7 +29,7 @@ async function produce(
   return baseOffset;
 }
 
-Deno.test("A batch is never divided, neither between segments nor between replicas, and each message is found", async () => {
+Deno.test("A batch is never split across segments or replicas, and every message can be fetched", async () => {
   const cluster = await startedCluster("batches");
   const { ask, clock, finish, machines } = cluster;
   assert.equal(await ask("REGISTER t"), "OK");
@@ -38,7 +38,7 @@ Deno.test("A batch is never divided, neither between segments nor between replic
     clients.push(await clock.settle(SimKafkaClient.connect(cluster, "client", host)));
   }
   const expected: string[] = [];
-  /** The first offset of each batch or text message, with the time before it was sent. */
+  /** The base offset of each batch or text message, and the time before it was sent. */
   const begins: { offset: number; messages: number; sentMs: number }[] = [];
   for (let round = 0; round < 40; round++) {
     await clock.runFor(20);
@@ -57,7 +57,7 @@ Deno.test("A batch is never divided, neither between segments nor between replic
     expected.push(...values);
   }
 
-  // A node that was down copies what it lacks, in whole batches too.
+  // A node that was down also catches up in complete batches.
   const partition = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!;
   const follower = machines.find(({ nodeId }) =>
     nodeId !== 1 && nodeId !== openSegmentOf(partition()).leader
@@ -105,7 +105,7 @@ Deno.test("A batch is never divided, neither between segments nor between replic
       }));
       const { endOffset, leaderEpoch } = topics[0]!.partitions[0]!;
       const end = segments[index + 1]?.baseOffset ?? expected.length;
-      // An epoch without messages stands for the one before it.
+      // An epoch without messages resolves to the preceding epoch.
       const isEmpty = end === baseOffset;
       assert.deepEqual([endOffset, leaderEpoch], [end, isEmpty ? number - 1 : number]);
     }
@@ -113,7 +113,7 @@ Deno.test("A batch is never divided, neither between segments nor between replic
   finish();
 });
 
-/** All messages that a Kafka consumer reads, from an offset on. */
+/** Returns all messages that a Kafka consumer reads, starting at an offset. */
 async function consume(client: SimKafkaClient, from: number, end: number): Promise<Message[]> {
   const found: Message[] = [];
   for (let offset = from; offset < end; offset = found.at(-1)!.offset + 1) {
@@ -133,7 +133,7 @@ async function consume(client: SimKafkaClient, from: number, end: number): Promi
   return found;
 }
 
-Deno.test("The first message at or after a time is found, whatever clocks the producers have", async () => {
+Deno.test("A timestamp lookup finds the first message at or after the timestamp, even with skewed producer clocks", async () => {
   const cluster = await startedCluster("times", { shape: { maxSegmentEntries: 30 } });
   const { ask, clock, finish } = cluster;
   assert.equal(await ask("REGISTER t"), "OK");

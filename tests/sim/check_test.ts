@@ -1,5 +1,5 @@
 /**
- * What `walrus cli check` says about background jobs, missing replicas, and topics without a backup.
+ * Tests what `walrus cli check` reports about background jobs, missing replicas, and topics without a backup.
  *
  * @module
  */
@@ -17,7 +17,7 @@ const BUCKET = { everyMs: CYCLE_MS, keepMs: 3_600_000 };
 const OFFLOADED = "local_retention_bytes=0";
 const UNTIL = { maxMs: 120_000 };
 
-/** Segments have four messages. */
+/** Starts a cluster with four messages per segment. */
 async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
   const cluster = await setUpQueues(seed, settings, shape);
   const { call } = cluster;
@@ -29,7 +29,7 @@ async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
       }
     },
     released: () => totalSegmentsOf({ segments: cluster.partition().segments.filter(isOffloaded) }),
-    /** One line for each problem, with its severity. */
+    /** Returns one line per problem, with its severity. */
     check: () =>
       call(async (broker) => {
         const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
@@ -44,7 +44,7 @@ function isSegmentObject(name: string, topic: string): boolean {
   return name.includes(`/segments/${topic}~`);
 }
 
-Deno.test("check names segment uploads that the bucket refuses, and they back off", async () => {
+Deno.test("check reports segment uploads that the bucket rejects, and the uploads back off", async () => {
   const cluster = await setUp("refused", OFFLOADED, { bucket: BUCKET, nodes: 1 });
   let refused = 0;
   cluster.bucket.intercept = ({ kind, name }) =>
@@ -65,7 +65,7 @@ Deno.test("check names segment uploads that the bucket refuses, and they back of
   cluster.finish();
 });
 
-Deno.test("check names the one topic whose segment uploads fail, and the others go on", async () => {
+Deno.test("check reports the one topic whose segment uploads fail, and other topics continue", async () => {
   const cluster = await setUp("one topic", OFFLOADED, { bucket: BUCKET, nodes: 1 });
   cluster.bucket.intercept = ({ kind, name }) =>
     kind === "put" && isSegmentObject(name, "large") ? "refused" : undefined;
@@ -83,7 +83,7 @@ Deno.test("check names the one topic whose segment uploads fail, and the others 
   cluster.finish();
 });
 
-Deno.test("check fails after one failed read of an offloaded segment, until the object is back", async () => {
+Deno.test("check fails after one failed read of an offloaded segment, until the object is restored", async () => {
   const cluster = await setUp("unreadable", OFFLOADED, { bucket: BUCKET, nodes: 1 });
   const { bucket: { objects }, call, check, clock, wait } = cluster;
   await cluster.write(13);
@@ -103,7 +103,7 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
   cluster.finish();
 });
 
-Deno.test("No background job is failing after a failover, or a short outage of a majority", async () => {
+Deno.test("No background job fails after a failover or a brief loss of quorum", async () => {
   const cluster = await setUp("restarts", `${OFFLOADED} retention_bytes=400`, { bucket: BUCKET });
   const { machines } = cluster;
   const jobs = () => machines.flatMap(({ node, state }) => state === "up" ? node!.jobs.report : []);
@@ -123,7 +123,7 @@ Deno.test("No background job is failing after a failover, or a short outage of a
   cluster.finish();
 });
 
-Deno.test("check fails after a node of three is removed, until an operator expects two", async () => {
+Deno.test("check fails after one of three nodes is removed, until an operator sets the expected count to two", async () => {
   const cluster = await setUp("shrink", "rf=3", {});
   const { call, check, clock, machines } = cluster;
   await cluster.write(6);
@@ -132,7 +132,7 @@ Deno.test("check fails after a node of three is removed, until an operator expec
   await cluster.wait(5000);
   assert.match(
     await check(),
-    /^warning .* too few replicas: t.* 2 of 3 expected nodes.* nodes expect 2$/,
+    /^warning .* under-replicated: t.* 2 of 3 expected nodes.* nodes expect 2$/,
   );
   assert.ok((await call((broker) => broker.topics()))[0]!.under_replicated_segments > 0);
   await call((broker) => broker.expectNodes(2));
@@ -140,18 +140,18 @@ Deno.test("check fails after a node of three is removed, until an operator expec
   cluster.finish();
 });
 
-Deno.test("check passes on a single node, and names the topics that its backup leaves out", async () => {
+Deno.test("check passes on a single node, and lists the topics that are excluded from the backup", async () => {
   const cluster = await setUp("single", "rf=3", { bucket: BUCKET, nodes: 1 });
   await cluster.write(6);
   assert.match(await cluster.check(), /^warning the backup has no known restore point yet/);
   await cluster.wait(3 * BUCKET.everyMs);
   assert.equal(await cluster.check(), "");
   assert.equal(await cluster.ask("REGISTER cards remote_storage_enable=false"), "OK");
-  assert.match(await cluster.check(), /^note not backed up, .*enable=false: cards\. /);
+  assert.match(await cluster.check(), /^note excluded from the backup by .*enable=false: cards\. /);
   cluster.finish();
 });
 
-Deno.test("check fails if a node stays without the bucket after a rolling restart", async () => {
+Deno.test("check fails if a node has no bucket configured after a rolling restart", async () => {
   const cluster = await setUp("forgotten bucket", "rf=3", { bucket: BUCKET });
   const machine = cluster.machines[2]!;
   delete cluster.shape.bucket;

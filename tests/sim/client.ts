@@ -1,5 +1,5 @@
 /**
- * A text client of the simulated cluster: one connection, with requests and responses in order.
+ * A text protocol client for the simulated cluster: one connection, with responses in request order.
  *
  * @module
  */
@@ -10,28 +10,28 @@ import type { SimClock, SimNetwork } from "./world/mod.ts";
 import { CLIENT_PORT } from "./machine.ts";
 
 const CONNECT_TIMEOUT_MS = 1000;
-/** A client that waits longer for a response closes its connection. */
+/** The client closes its connection if a response takes longer than this. */
 const RESPONSE_TIMEOUT_MS = 12_000;
 const DECODER = new TextDecoder();
 
-/** The connection ended. The request may or may not have been executed. */
+/** The connection was closed. The request may or may not have been executed. */
 export class ConnectionEndedError extends Error {
   override readonly name = "ConnectionEndedError";
 }
 
 interface Waiter {
-  resolve: (answer: string) => void;
+  resolve: (response: string) => void;
   reject: (error: Error) => void;
 }
 
 /** One client connection. */
 export class SimClient {
-  /** The host name of the node that it is connected to. */
+  /** The host name of the connected node. */
   readonly host: string;
   readonly #connection: Connection;
   readonly #clock: SimClock;
   readonly #waiting: Waiter[] = [];
-  /** Requests that are sent in one write. `null`: each request is written immediately. */
+  /** Requests that are buffered for one write. If `null`, each request is written immediately. */
   #gathered: RequestWriter | null = null;
   #isClosed = false;
 
@@ -68,9 +68,9 @@ export class SimClient {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(RESPONSE_TIMEOUT_MS, () => this.close());
       this.#waiting.push({
-        resolve: (answer) => {
+        resolve: (response) => {
           timer.cancel();
-          resolve(answer);
+          resolve(response);
         },
         reject: (error) => {
           timer.cancel();
@@ -81,7 +81,7 @@ export class SimClient {
     });
   }
 
-  /** Sends all requests that `work` makes before it returns in one write. */
+  /** Sends all requests that `work` issues synchronously in one write. */
   together<T>(work: () => T): T {
     const writer = this.#gathered = new RequestWriter();
     try {
@@ -121,7 +121,7 @@ export class SimClient {
         }
       }
     } catch {
-      // A broken connection counts as ended.
+      // A broken connection is treated as closed.
     }
     this.close();
   }

@@ -1,5 +1,5 @@
 /**
- * Our client with a simulated cluster, and a network that can lose the client's responses.
+ * Connects the TypeScript client to a simulated cluster, over a network that can lose responses.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { CLIENT_PORT } from "./machine.ts";
 /** See {@link clientCluster}. */
 export interface ClientCluster extends DirectedCluster {
   readonly client: WalrusClient;
-  /** The request lines that the client has sent by HTTP. */
+  /** The HTTP request lines that the client has sent. */
   readonly requests: string[];
   /** Number of connections that the client has opened. */
   readonly connections: () => number;

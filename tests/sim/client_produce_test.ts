@@ -14,7 +14,7 @@ const isProduce = (line: string) => /^POST .*batches/.test(line);
 const stored = async (client: WalrusClient) =>
   valuesOf(await Array.fromAsync(client.tail("t", { follow: false })));
 
-Deno.test("produce() joins calls into batches, keeps their order, and returns each one's offset", () =>
+Deno.test("produce() batches calls, preserves their order, and returns the offset of each", () =>
   clientCluster({}, async ({ client, requests }) => {
     const places = await Promise.all(
       [["a", "b"], "c", ["d"]].map((each) => client.produce("t", each)),
@@ -28,7 +28,7 @@ Deno.test("produce() joins calls into batches, keeps their order, and returns ea
     await assert.rejects(client.produce("t/1", "x"), UnknownTopicError);
   }));
 
-Deno.test("produce() keeps keys, headers and timestamps, and chooses Kafka's partition for a key", () =>
+Deno.test("produce() preserves keys, headers and timestamps, and partitions keys as Kafka does", () =>
   clientCluster({ settings: "partitions=4" }, async ({ client }) => {
     const headers = [{ name: "é", value: bytes("x") }, { name: "é", value: null }];
     const message = { timestampMs: 7, key: bytes("anna"), headers, value: null };
@@ -43,7 +43,7 @@ Deno.test("produce() keeps keys, headers and timestamps, and chooses Kafka's par
     assert.deepEqual((await client.offsets("t")).map(({ endOffset }) => endOffset), [1, 1, 1, 2]);
   }));
 
-Deno.test("produce() stores a batch once whose responses were lost", () =>
+Deno.test("produce() stores a batch only once if its responses are lost", () =>
   clientCluster({}, async ({ client, faults, requests }) => {
     faults.isLost = (line) => isProduce(line) && requests.filter(isProduce).length <= 3;
     assert.equal((await client.produce("t", ["a", "b"])).offset, 0);
@@ -51,7 +51,7 @@ Deno.test("produce() stores a batch once whose responses were lost", () =>
     assert.deepEqual(await stored(client), ["a", "b"]);
   }));
 
-Deno.test("produce() doesn't take a new batch for the repetition of one that it gave up", () =>
+Deno.test("produce() does not mistake a new batch for a duplicate of an abandoned one", () =>
   clientCluster({ timeoutMs: 2000 }, async ({ client, faults }) => {
     faults.isLost = isProduce;
     await assert.rejects(client.produce("t", "in doubt"), OutcomeUnknownError);
@@ -60,7 +60,7 @@ Deno.test("produce() doesn't take a new batch for the repetition of one that it 
     assert.deepEqual(await stored(client), ["in doubt", "next"]);
   }));
 
-Deno.test("produce() rejects only the refused call of a batch", () =>
+Deno.test("produce() fails only the rejected call of a batch", () =>
   clientCluster({ settings: "cleanup_policy=compact" }, async ({ client }) => {
     const calls = ["a", null, "c"].map((key) => client.produce("t", { key, value: `${key}` }));
     await assert.rejects(calls[1]!, ServerError);
@@ -68,7 +68,7 @@ Deno.test("produce() rejects only the refused call of a batch", () =>
     assert.deepEqual(await stored(client), ["a", "c"]);
   }));
 
-Deno.test("produce() and tail() lose and repeat nothing while each node is killed", () =>
+Deno.test("produce() and tail() neither lose nor duplicate messages while each node is killed", () =>
   clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, machines }) => {
     const sent: string[] = [], calls: Promise<unknown>[] = [], read: string[] = [];
     const reading = (async () => {
@@ -90,7 +90,7 @@ Deno.test("produce() and tail() lose and repeat nothing while each node is kille
     assert.deepEqual(read, [...sent, "last"]);
   }));
 
-Deno.test("produce() continues in a topic that was created again", () =>
+Deno.test("produce() continues after the topic is recreated", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", ["a", "b"]);
     await client.http("DELETE /v1/topics/t");
@@ -98,7 +98,7 @@ Deno.test("produce() continues in a topic that was created again", () =>
     assert.equal((await client.produce("t", "c")).offset, 0);
   }));
 
-Deno.test("produce() and fetch() open no connection for each partition", () =>
+Deno.test("produce() and fetch() do not open a connection per partition", () =>
   clientCluster({ settings: "partitions=200" }, async ({ client, connections }) => {
     const names = Array.from({ length: 200 }, (_, partition) => `t/${partition}`);
     await Promise.all(names.map((name) => client.produce(name, "x")));

@@ -18,7 +18,7 @@ const read = async (client: WalrusClient, options: TailOptions = {}) =>
 const committed = async (client: WalrusClient) =>
   (await client.offsets("t", { group: "g" })).map(({ committedOffset }) => committedOffset);
 
-Deno.test("fetch() begins inside a batch, waits for a message, delays no other request, and can be cancelled", () =>
+Deno.test("fetch() starts inside a batch, waits for a message, blocks no other request, and can be cancelled", () =>
   clientCluster({}, async ({ client, clock }) => {
     await client.produce("t", ["a", "b", "c"]);
     assert.deepEqual(valuesOf((await client.fetch("t", 1)).messages), ["b", "c"]);
@@ -39,7 +39,7 @@ Deno.test("fetch() begins inside a batch, waits for a message, delays no other r
     assert.ok(clock.nowMs() < startMs + 1000);
   }));
 
-Deno.test("tail() begins at any place, and reports trimmed messages", () =>
+Deno.test("tail() starts at any offset, and reports trimmed messages", () =>
   clientCluster({}, async ({ client, machines }) => {
     await client.produce("t", ["a", "b", "c", "d"]);
     await machines[0]!.node!.broker.deleteRecords("t", 2);
@@ -58,7 +58,7 @@ Deno.test("tail() begins at any place, and reports trimmed messages", () =>
     await assert.rejects(client.tail("nobody").next(), UnknownTopicError);
   }));
 
-Deno.test("tail() reads partitions that are added, and sends nothing after its loop has ended", () =>
+Deno.test("tail() reads added partitions, and sends no requests after its loop ends", () =>
   clientCluster({ settings: "partitions=2" }, async ({ client, clock, requests }) => {
     const messages = client.tail("t", { from: "end" }), first = messages.next();
     await sleep(clock, 100);
@@ -74,7 +74,7 @@ Deno.test("tail() reads partitions that are added, and sends nothing after its l
     assert.equal(requests.length, length);
   }));
 
-Deno.test("tail() with a group commits what was handled: at its start, while it runs, and at its end", () =>
+Deno.test("tail() with a group commits processed offsets at its start, while it runs, and at its end", () =>
   clientCluster({ settings: "partitions=2" }, async ({ client, clock }) => {
     assert.deepEqual(await read(client, { group: "g", from: "end" }), []);
     assert.deepEqual(await committed(client), [0, 0]);
@@ -91,7 +91,7 @@ Deno.test("tail() with a group commits what was handled: at its start, while it 
     assert.deepEqual(await read(client, { group: "g" }), ["d"]);
   }));
 
-Deno.test("tail() commits no start that is out of range", () =>
+Deno.test("tail() does not commit a start offset that is out of range", () =>
   clientCluster({}, async ({ client, machines }) => {
     await client.produce("t", ["a", "b"]);
     await machines[0]!.node!.broker.deleteRecords("t", 1);
@@ -101,7 +101,7 @@ Deno.test("tail() commits no start that is out of range", () =>
     }
   }));
 
-Deno.test("tail() with a group reads all of a partition that was added between two runs", () =>
+Deno.test("tail() with a group reads a partition that was added between two runs from its start", () =>
   clientCluster({}, async ({ client }) => {
     await read(client, { group: "g", from: "end" });
     await client.register("t", { partitions: 2 });
@@ -109,7 +109,7 @@ Deno.test("tail() with a group reads all of a partition that was added between t
     assert.deepEqual(await read(client, { group: "g", from: "end" }), ["new"]);
   }));
 
-Deno.test("A metric counts what is trimmed before a group has read it, also after the group goes on", () =>
+Deno.test("A metric counts messages that are deleted before a group consumes them, even after the group resumes", () =>
   clientCluster({}, async ({ client, clock, machines }) => {
     const { broker } = machines[0]!.node!;
     const missed = async () => {
@@ -126,7 +126,7 @@ Deno.test("A metric counts what is trimmed before a group has read it, also afte
     assert.equal(await missed(), 2);
   }));
 
-Deno.test("tail() ends when its client is closed, though it has more messages", () =>
+Deno.test("tail() ends when its client is closed, even if it has more messages", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", ["a", "b"]);
     const messages = client.tail("t");
@@ -135,7 +135,7 @@ Deno.test("tail() ends when its client is closed, though it has more messages", 
     await assert.rejects(messages.next(), ClientClosedError);
   }));
 
-Deno.test("No offset of a deleted topic is used in a new one of its name", () =>
+Deno.test("Offsets of a deleted topic are not applied to a new topic with the same name", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", "old");
     const { topicId } = await client.fetch("t", 0), messages = client.tail("t");
@@ -153,7 +153,7 @@ Deno.test("No offset of a deleted topic is used in a new one of its name", () =>
     assert.deepEqual(await committed(client), [null]);
   }));
 
-Deno.test("tail() reads what a node without a majority has, reports the outage, and continues after it", () =>
+Deno.test("tail() reads from a node without a quorum, reports the outage, and resumes after it", () =>
   clientCluster({ nodes: 3 }, async ({ client, clock, machines }) => {
     await client.produce("t", "a");
     await sleep(clock, 3000);
@@ -170,7 +170,7 @@ Deno.test("tail() reads what a node without a majority has, reports the outage, 
     await messages.return();
   }));
 
-Deno.test("tail() soon changes to another node if its own one stops answering", () =>
+Deno.test("tail() switches to another node soon after its node stops responding", () =>
   clientCluster({ nodes: 3 }, async ({ client, clock, network }) => {
     await client.produce("t", "a");
     network.partition(["client"], ["n1"]);
@@ -200,7 +200,7 @@ Deno.test("tail() yields no message of an open or aborted transaction", () =>
     assert.deepEqual(await committed(client), [6], "behind the markers");
   }));
 
-Deno.test("HTTP takes batches in any codec, refuses corrupt ones, and returns them decompressed", async () => {
+Deno.test("HTTP accepts batches in any codec, rejects corrupt ones, and returns them decompressed", async () => {
   const recorded = await recordedBatches();
   await clientCluster({}, async (cluster) => {
     const produce = async (body: Uint8Array) =>

@@ -3,7 +3,7 @@ import { directedCluster, ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cl
 
 const DAY_MS = 86_400_000;
 
-Deno.test("A node keeps segments that it sealed while its clock was in 1970", async () => {
+Deno.test("A node retains segments that it sealed while its clock was set to 1970", async () => {
   const { clock, machines: [machine], start, connect } = directedCluster("no date", { nodes: 1 });
   machine!.dateErrorMs = -clock.wallMs(); // 1970
   await start();
@@ -33,7 +33,7 @@ for (
     { nodes: 3, name: "all nodes jumps ahead", jumpMs: DAY_MS },
   ]
 ) {
-  Deno.test(`Retention is kept when the clock of ${name} for some seconds`, async () => {
+  Deno.test(`Retention is honored when the clock of ${name} for some seconds`, async () => {
     const cluster = directedCluster("a date that jumps", { nodes });
     const { clock, machines, start, connect, shape } = cluster;
     shape.monitorCheckMs = 300;
@@ -62,7 +62,7 @@ for (
 }
 
 for (const [name, days] of [["a year ahead", 365], ["a year behind", -365]] as const) {
-  Deno.test(`Retention is kept when one node's clock is ${name}`, async () => {
+  Deno.test(`Retention is honored when one node's clock is ${name}`, async () => {
     const { finish, clock, machines, start, connect } = directedCluster(`date ${days}`);
     const wrong = machines[1]!;
     wrong.dateErrorMs = days * DAY_MS;
@@ -70,7 +70,7 @@ for (const [name, days] of [["a year ahead", 365], ["a year behind", -365]] as c
     const ask = await connect("n1");
     assert.equal(await ask(`REGISTER t retention_ms=${7 * DAY_MS}`), "OK");
     await clock.runFor(2000);
-    // Each node leads some segments, so the others see segments that were sealed with the wrong time.
+    // Each node leads some segments, so the other nodes see segments with skewed seal timestamps.
     const segments = 9;
     for (let i = 0; i < segments * ENTRIES_PER_SEGMENT; i++) {
       assert.equal(await ask(`PUT t entry ${i}`), "OK");
@@ -87,7 +87,7 @@ for (const [name, days] of [["a year ahead", 365], ["a year behind", -365]] as c
 }
 
 for (const [name, days] of [["a year ahead", 365], ["a month behind", -30]] as const) {
-  Deno.test(`Retention is kept when one of two live nodes restarts with its clock ${name}`, async () => {
+  Deno.test(`Retention is honored when one of two live nodes restarts with its clock ${name}`, async () => {
     const { clock, machines, start, connect } = directedCluster(`two dates ${days}`);
     const [first, wrong, dead] = machines;
     await start();

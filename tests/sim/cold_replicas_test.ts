@@ -5,13 +5,13 @@ import type { LogState } from "../../storage/writing/mod.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const SEALED_SEGMENTS = 2;
-/** The last one is in the open segment. */
+/** The last message is in the open segment. */
 const MESSAGES = Array.from(
   { length: SEALED_SEGMENTS * ENTRIES_PER_SEGMENT + 1 },
   (_, i) => `m${i}`,
 );
 
-Deno.test("Replicas of sealed segments become cold, also after a restart, and can be read and deleted", async () => {
+Deno.test("Replicas of sealed segments become cold, even after a restart, and can be read and deleted", async () => {
   const shape = { monitorCheckMs: 300, replicationFactor: 3 };
   const cluster = await startedCluster("cold replicas", { shape });
   const { ask, clock, connectKafka, machines } = cluster;
@@ -41,7 +41,7 @@ Deno.test("Replicas of sealed segments become cold, also after a restart, and ca
   cluster.finish();
 });
 
-Deno.test("A replica whose cold record is corrupt in both copies is copied again, while the node runs or at its start", async () => {
+Deno.test("A replica whose cold record is corrupt in both copies is replicated again, at run time or at startup", async () => {
   const shape = { monitorCheckMs: 300, replicationFactor: 3 };
   const cluster = await startedCluster("lost cold records", { shape });
   const { ask, clock, machines } = cluster, last = machines.at(-1)!;
@@ -56,7 +56,7 @@ Deno.test("A replica whose cold record is corrupt in both copies is copied again
   await untilCold();
   const { bytes } = await read(), expected = bytes.slice();
   for (const isFoundAtStart of [false, true]) {
-    // Until the list is at rest. After a start the log's extents aren't in memory.
+    // Waits until the cold list is stable. After a restart, the log's extents are not in memory.
     await clock.runFor(6000);
     const { cold, id } = first();
     const corrupt = () => {

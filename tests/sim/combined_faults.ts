@@ -1,6 +1,6 @@
 /**
- * Combinations of faults in which an acknowledged entry is lost unless the product keeps a certain rule of
- * spec/DESIGN.md §6.
+ * Fault combinations that lose an acknowledged message unless the server follows a specific replication rule
+ * (docs/internals/replication.md).
  *
  * @module
  */
@@ -16,17 +16,17 @@ import type { Machine } from "./machine.ts";
 import type { DiskCorruption } from "./disk_corruption.ts";
 import type { Shape } from "./shape.ts";
 
-/** A fault that happens when a certain message is sent. */
-export interface Ambush {
+/** A fault that is triggered by a specific RPC message. */
+export interface TriggeredFault {
   method: MethodName;
-  /** How many messages of that kind pass before. */
+  /** Number of matching messages to skip first. */
   countdown: number;
   victim: "sender" | "receiver";
   delayMs: number;
   act: (victim: Machine) => void;
 }
 
-/** What the combined faults use. */
+/** Dependencies of {@link CombinedFaults}. */
 export interface CombinedFaultTools {
   clock: SimClock;
   network: SimNetwork;
@@ -38,7 +38,7 @@ export interface CombinedFaultTools {
   note: (fault: string, details?: string) => void;
   crash: (machine: Machine, mode?: "lost") => void;
   kill: (machine: Machine, downMs?: number) => void;
-  /** Drops Raft's messages to these machines for some time. */
+  /** Drops Raft messages to these machines for the given time. */
   blockIncoming: (machines: readonly Machine[], forMs: number) => void;
   slowDown: (machine: Machine, options: { forMs: number; rate: number }) => void;
   cutFor: (
@@ -46,11 +46,11 @@ export interface CombinedFaultTools {
     right: string[],
     options: { bothWays: boolean; forMs?: number },
   ) => void;
-  ambush: (ambush: Ambush) => void;
-  callOff: (act: Ambush["act"]) => void;
+  ambush: (ambush: TriggeredFault) => void;
+  callOff: (act: TriggeredFault["act"]) => void;
 }
 
-/** One per simulation. */
+/** Injects multi-step faults. The nemesis owns one instance and calls it. */
 export class CombinedFaults {
   readonly #tools: CombinedFaultTools;
   #isDelayingAppends = false;
@@ -60,9 +60,9 @@ export class CombinedFaults {
   }
 
   /**
-   * Cuts the writer of an open segment off from all nodes except one of its replicas. Neither of the two gets new
-   * metadata. The writer's clock almost stops, so its lease doesn't expire. Other nodes seal the segment meanwhile.
-   * Sometimes the replica loses power just after it was fenced.
+   * Isolates the leader of an open segment from all nodes except one of its replicas. Neither of the two receives new
+   * metadata. The leader's clock almost stops, so its lease doesn't expire. Meanwhile, other nodes seal the segment.
+   * Sometimes the replica loses power right after it is fenced.
    */
   isolateWriter(): void {
     const random = this.#tools.random;
@@ -88,11 +88,11 @@ export class CombinedFaults {
   }
 
   /**
-   * Makes a replica forget its fence (spec/DESIGN.md §6, "Certain"):
+   * Makes a replica lose its fence (see uncertain replicas in docs/internals/failover.md):
    *
-   * 1. The writer of an open segment counts as dead, but is still connected to one of its replicas.
-   * 2. That replica answers a fence, then loses power and the fence.
-   * 3. The other replica's reply arrives late, so the recovery still counts the first reply.
+   * 1. The leader of an open segment is considered dead, but is still connected to one of its replicas.
+   * 2. That replica acknowledges a fence, then loses power and with it the fence.
+   * 3. The other replica's response arrives late, so the recovery still counts the first response.
    */
   forgetFence(): void {
     const random = this.#tools.random;
@@ -110,7 +110,7 @@ export class CombinedFaults {
     this.#tools.note("forgetFence", `${writer.host} with ${forgetful.host}, late ${late.host}`);
     const forMs = random.between(2500, 5000);
     this.#tools.blockIncoming([writer], forMs);
-    // The writer's lease must last until then, but the writer must still reconnect to its replica.
+    // The leader's lease must last until then, but the leader must still reconnect to its replica.
     this.#tools.slowDown(writer, { forMs, rate: 0.4 });
     const others = machines.filter((machine) => machine !== writer && machine !== forgetful);
     this.#tools.cutFor([writer.host], others.map(({ host }) => host), { bothWays: true, forMs });
@@ -121,7 +121,7 @@ export class CombinedFaults {
           if (host !== late.host) network.stall(late.host, host, lateMs);
         }
       } else if (victim === forgetful && victim.state === "up") {
-        // Sometimes it has answered by then.
+        // Sometimes the replica has responded by then.
         clock.after(random.between(15, 80), () => {
           if (!this.#tools.isRunning() || !this.#tools.corruption.mayCorrupt(forgetful)) return;
           this.#tools.crash(forgetful, "lost");
@@ -138,8 +138,8 @@ export class CombinedFaults {
   }
 
   /**
-   * Makes one replica lag. Then the other one, which the writer needed for its majority, loses power, and the
-   * writer is killed.
+   * Makes one follower lag. Then the other follower, which the leader needed for its write quorum, loses power, and the
+   * leader is killed.
    */
   forgetWrites(): void {
     const random = this.#tools.random;
@@ -163,18 +163,18 @@ export class CombinedFaults {
   }
 
   /**
-   * Delivers appends that a seal has cut off while the next leader reads the sealed segment (spec/DECISIONS.md, 80):
+   * Delivers appends beyond the sealed length while the next leader reads the sealed segment:
    *
-   * 1. The writer's appends are delayed at one replica, and a little later at the other one, which gets no metadata.
-   * 2. The writer finds no majority, and seals the segment before those appends.
-   * 3. The second replica has exactly the sealed length, and is asked for the producers, the queues or the aborts.
+   * 1. The leader's appends are delayed at one follower, and slightly later at the other, which receives no metadata.
+   * 2. The leader has no write quorum, and seals the segment before those appends.
+   * 3. The second follower has exactly the sealed length, and is queried for producer, queue or abort state.
    * 4. The delayed appends arrive there during that read.
    */
   lateAppends(): void {
     const { clock, machines, random, shape } = this.#tools;
     const open = this.#openSegment(PRODUCED_TOPIC);
     if (open === null || open.replicas.length !== 3 || this.#isDelayingAppends) return;
-    // Leaders take turns, so the replica after the writer probably leads next, and asks the other one.
+    // Leadership rotates, so the replica after the leader probably leads next, and queries the other one.
     const inTurn = open.replicas.toSorted((a, b) => a - b).map((id) => machines[id - 1]!);
     const at = inTurn.findIndex(({ nodeId }) => nodeId === open.replicas[0]);
     const short = inTurn[(at + 1) % 3]!, late = inTurn[(at + 2) % 3]!;
@@ -208,7 +208,10 @@ export class CombinedFaults {
     });
   }
 
-  /** The newest open segment of a topic, by default a random one, that any running node knows. The writer is the first replica. */
+  /**
+   * Returns the latest open segment of a topic (default: a random one) on any running node. The leader is the first
+   * replica.
+   */
   #openSegment(
     name = this.#tools.random.pick(this.#tools.shape.topics),
   ): { topic: string; segment: number; replicas: readonly number[] } | null {
@@ -224,8 +227,8 @@ export class CombinedFaults {
 }
 
 /**
- * Holds back the appends that a machine receives, as a slow link would. Other messages pass, so its connections stay alive.
- * Returns a function that delivers the appends in their order, and ends the delay.
+ * Delays the appends that a machine receives, as a slow link would. Other messages pass, so its connections stay alive.
+ * Returns a function that delivers the appends in order and ends the delay.
  */
 function delayAppends(machine: Machine): () => void {
   const { node } = machine;

@@ -1,12 +1,12 @@
 /**
- * A group's committed offset, by a node's broker.
+ * Reads a group's committed offset through a node's broker.
  *
  * @module
  */
 
 import type { Broker } from "../../server/broker/mod.ts";
 
-/** Returns it; `null` if the group has none in the partition. */
+/** Returns the committed offset, or `null` if the group has none in the partition. */
 export async function committedOffset(
   broker: Broker,
   group: string,

@@ -15,7 +15,7 @@ import {
   STEP_MS_MAX,
 } from "./directed_cluster.ts";
 
-/** In place of an offset: the group has none. */
+/** Sentinel for a group without a committed offset. */
 const NONE = -1;
 
 /** Commits an offset in `t`. */
@@ -30,7 +30,7 @@ async function committed(client: DirectedKafkaClient, ...groups: string[]): Prom
   return offsets;
 }
 
-Deno.test("Committed offsets are the same on each node, survive their leader, and take no growing space", async () => {
+Deno.test("Committed offsets are identical on all nodes, survive a failover, and use bounded space", async () => {
   const cluster = await startedCluster("cursors");
   const { administer, ask, clock, connect, connectKafka, finish, machines } = cluster;
   const first = await connectKafka("n1"), other = await connectKafka("n2");
@@ -44,7 +44,7 @@ Deno.test("Committed offsets are the same on each node, survive their leader, an
   await commit(other, "audit", 3);
   assert.deepEqual(await committed(first, "audit", "billing"), [3, 7]);
 
-  // Each commit is a record. Only the last ones count, and compaction removes the others.
+  // Each commit is a record. Compaction removes all but the latest ones.
   const topic = () => machines[1]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!;
   for (let i = 0; i < 200; i++) await commit(other, "billing", i % 10);
   await clock.runUntil(
@@ -59,7 +59,7 @@ Deno.test("Committed offsets are the same on each node, survive their leader, an
   assert.deepEqual(await committed(survivor, "audit", "billing"), [3, 9]);
   await commit(survivor, "billing", NONE);
   assert.equal(await survivor.committed("billing", "t"), NONE);
-  // A topic that is created again has no committed offsets.
+  // A recreated topic has no committed offsets.
   await administer((broker) => broker.deleteTopic("t"), asked!.host);
   assert.equal(await (await connect(asked!.host))("REGISTER t"), "OK");
   assert.deepEqual(await committed(survivor, "audit", "billing"), [NONE, NONE]);
@@ -79,7 +79,7 @@ async function withMessages(name: string) {
   const isLeader = ({ nodeId }: { nodeId: number }) => nodeId === topic().segments.at(-1)!.leader;
   const kafka = await cluster.connectKafka();
   let commits = 0;
-  /** Commits for another group until all that is there now is in sealed segments. */
+  /** Commits for another group until all current commits are in sealed segments. */
   const seal = async (count = 2 * ENTRIES_PER_SEGMENT) => {
     for (let i = 0; i < count; i++) {
       // An unchanged commit stores nothing.
@@ -96,7 +96,7 @@ async function withMessages(name: string) {
   return { ...cluster, bystander, compact, fill, isLeader, kafka, seal, topic };
 }
 
-Deno.test("A late move in a deleted topic doesn't replace the cursor of the next topic of that name", async () => {
+Deno.test("A late commit for a deleted topic does not overwrite the offset in a recreated topic", async () => {
   const cluster = await withMessages("late move");
   const { administer, clock, compact, connectKafka, finish, kafka, machines } = cluster;
   const { topicEpoch } = machines[0]!.node!.inspect().metadata.partitions.get("t")!;
@@ -117,7 +117,7 @@ Deno.test("A late move in a deleted topic doesn't replace the cursor of the next
   finish();
 });
 
-Deno.test("A coordinator that was cut off appends nothing behind the next one's move", async () => {
+Deno.test("An isolated coordinator appends nothing after its successor's commit", async () => {
   const cluster = await withMessages("old coordinator");
   const { clock, connectKafka, finish, kafka, machines, network } = cluster;
   await commit(kafka, "billing", 1);
@@ -137,7 +137,7 @@ Deno.test("A coordinator that was cut off appends nothing behind the next one's 
   finish();
 });
 
-Deno.test("A node that hasn't read cursors for longer than tombstones stay reads them anew", async () => {
+Deno.test("A node reloads the offsets topic if its last read is older than the tombstone retention", async () => {
   const { administer, ask, bystander, clock, compact, connectKafka, finish, kafka, topic } =
     await withMessages(
       "idle table",
@@ -161,11 +161,11 @@ Deno.test("A node that hasn't read cursors for longer than tombstones stay reads
   finish();
 });
 
-Deno.test("A node that reads cursors while they are compacted reads the later moves, too", async () => {
+Deno.test("A node that reads the offsets topic during compaction also reads the later commits", async () => {
   const { bystander, clock, finish, kafka, seal, topic } = await withMessages("slow reader");
   await seal(40);
   await commit(kafka, "billing", 1);
-  // The node knows where the topic of cursors ends, and then it waits for long.
+  // The node gets the high watermark of the offsets topic, and is then delayed for a long time.
   const { node, nodeId } = bystander();
   const { committedOffsets } = node!.broker as ClusterBroker;
   const { promise: isCompacted, resolve } = Promise.withResolvers<void>();
@@ -188,7 +188,7 @@ Deno.test("A node that reads cursors while they are compacted reads the later mo
   finish();
 });
 
-Deno.test("Cursors are compacted on disks that have too little room to compact other topics", async () => {
+Deno.test("The offsets topic is compacted even if there is too little free space to compact other topics", async () => {
   const { compact, finish, machines, seal, topic } = await withMessages("little room");
   for (const machine of machines) machine.freeBytes = 20e6;
   await seal(40);
@@ -197,14 +197,14 @@ Deno.test("Cursors are compacted on disks that have too little room to compact o
   finish();
 });
 
-Deno.test("Committed offsets are the same on each node after a reported loss", async () => {
+Deno.test("Committed offsets are identical on all nodes after a reported data loss", async () => {
   const lost: number[] = [];
   for (let run = 0; run < 4; run++) lost.push(await loseMoves(`cursors after loss ${run}`));
-  // A power loss takes nothing if the disks have just written everything back.
+  // A power loss loses nothing if the disks have just flushed all writes.
   assert.ok(lost.some((count) => count > 0), "something must have been lost");
 });
 
-/** All replicas of the topic of cursors lose power. Returns how many moves were lost. */
+/** Cuts the power of all replicas of the offsets topic. Returns the number of lost commits. */
 async function loseMoves(name: string): Promise<number> {
   const { ask, clock, connectKafka, finish, machines } = await startedCluster(name, {
     nodes: 5,
@@ -222,7 +222,7 @@ async function loseMoves(name: string): Promise<number> {
   const bystander = await connectKafka(other!.host);
   assert.equal(await bystander.committed("billing", "t"), moves - 1);
 
-  // All of the segment's replicas lose power, and everything that they have not synced.
+  // All replicas of the segment lose power, and all unsynced writes.
   const rack = machines.filter(({ nodeId }) => replicas.includes(nodeId));
   for (const machine of rack) machine.crash("lost");
   for (const machine of rack) machine.start();
@@ -243,7 +243,7 @@ const SEEDS = 25;
 const ENTRIES = 150;
 const FAULTS = 6;
 
-/** Sends one request. `null`: the connection ended, and the request may or may not have been executed. */
+/** Sends one request. Returns `null` if the connection closed; the request may or may not have been executed. */
 async function send<T>(
   cluster: DirectedCluster,
   host: string,
@@ -253,7 +253,7 @@ async function send<T>(
   return client === null ? "not connected" : await request(client).catch(() => null);
 }
 
-/** Kills one node after the other, or cuts its power, and starts it again. Ends when `isOver`. */
+/** Kills or powers off one node at a time, and restarts it, until `isOver` returns true. */
 async function restartNodes(
   cluster: DirectedCluster,
   { isOver, random }: { isOver: () => boolean; random: SeededRandom },
@@ -266,8 +266,8 @@ async function restartNodes(
     else machine.crash();
     await sleep(clock, random.between(100, 2500));
     machine.start();
-    // The cluster doesn't survive two failed nodes of three. An uncertain one takes part again in the next segments, which
-    // begin only while there are moves.
+    // The cluster doesn't survive the failure of two of three nodes. An uncertain replica counts again in the next
+    // segments, which start only while there are commits.
     while (machine.state !== "up" || !machine.isCertain) {
       if (isOver()) return;
       await sleep(clock, 50);
@@ -285,7 +285,7 @@ async function run(seed: number): Promise<void> {
   for (let i = 0; i < ENTRIES; i++) assert.equal(await first(`PUT t ${i}`), "OK");
   await commit(await cluster.connectKafka(), "idle", 42);
 
-  /** The last acknowledged move, and all moves whose outcome is unknown. */
+  /** The last acknowledged commit, and all commits with an unknown outcome. */
   let acknowledged = NONE;
   const unknown: number[] = [];
   const mustBeKnownPlace = (place: number, host: string) =>
@@ -297,11 +297,11 @@ async function run(seed: number): Promise<void> {
     for (let offset = 1; offset <= ENTRIES; offset++) {
       const { host } = random.pick(machines);
       const next = { partition: "t", offset };
-      const answer = await send(cluster, host, (client) => client.commit("busy", next));
-      if (answer === "NONE") acknowledged = offset;
-      // A coordinator also answers NOT_COORDINATOR for what it was writing.
-      else if (answer === null || answer === "NOT_COORDINATOR") unknown.push(offset);
-      else assert.equal(answer, "not connected");
+      const response = await send(cluster, host, (client) => client.commit("busy", next));
+      if (response === "NONE") acknowledged = offset;
+      // A coordinator also returns NOT_COORDINATOR for a commit that it was writing.
+      else if (response === null || response === "NOT_COORDINATOR") unknown.push(offset);
+      else assert.equal(response, "not connected");
       const other = random.pick(machines).host;
       const place = await send(cluster, other, (client) => client.committed("busy", "t"));
       if (typeof place === "number") mustBeKnownPlace(place, other);
@@ -315,11 +315,11 @@ async function run(seed: number): Promise<void> {
 
   const committedAt = async (host: string, group: string) => {
     for (const deadlineMs = clock.nowMs() + STEP_MS_MAX;;) {
-      const answer = await clock.settle(
+      const response = await clock.settle(
         send(cluster, host, (client) => client.committed(group, "t")),
       );
-      if (typeof answer === "number") return answer;
-      assert.ok(clock.nowMs() < deadlineMs, `seed ${seed}: ${host} says ${answer}`);
+      if (typeof response === "number") return response;
+      assert.ok(clock.nowMs() < deadlineMs, `seed ${seed}: ${host} says ${response}`);
     }
   };
   for (const { host } of machines) {
@@ -330,11 +330,11 @@ async function run(seed: number): Promise<void> {
   for (const machine of machines) machine.kill();
 }
 
-Deno.test("No acknowledged commit is lost, whichever node is killed while offsets are compacted", async () => {
+Deno.test("No acknowledged commit is lost if any node is killed while offsets are compacted", async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await run(seed);
 });
 
-Deno.test("Compressed commits of a group with a long name survive compaction and their leader", async () => {
+Deno.test("Compressed commits of a group with a long name survive compaction and a failover", async () => {
   const { administer, ask, clock, finish, machines } = await startedCluster("long name");
   assert.equal(await ask("REGISTER t partitions=8"), "OK");
   const group = "g".repeat(1000), partitions = ["t", ...[1, 2, 3, 4, 5, 6, 7].map((i) => `t/${i}`)];
@@ -349,7 +349,7 @@ Deno.test("Compressed commits of a group with a long name survive compaction and
     assert.deepEqual(errors, names.map(() => null));
   };
   await administer(({ groups }) => groups.coordinator());
-  // Compaction keeps half of the first batch.
+  // Compaction retains half of the first batch.
   await commitAll(partitions, 1);
   for (let i = 0; i < 30; i++) await commitAll(partitions.slice(4), 2);
   const topic = () => machines[1]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!;

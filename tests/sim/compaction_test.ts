@@ -50,7 +50,7 @@ async function setUp(settings: Record<string, string> = COMPACT, partitions = 1)
   return { ...cluster, problems, read, write };
 }
 
-Deno.test("Messages without a key stay when a topic becomes compacted, and check says so", async () => {
+Deno.test("Messages without a key are retained when compaction is enabled, and check reports them", async () => {
   const { administer, ask, clock, finish, problems, read, write } = await setUp({});
   await write("=x a=1 =y a=2");
   await administer((broker) => broker.changeSettings("t", COMPACT));
@@ -58,12 +58,12 @@ Deno.test("Messages without a key stay when a topic becomes compacted, and check
   await write("b=1");
   await clock.runFor(3000);
   assert.equal(await read(), "=x =y a=2 b=1");
-  assert.match(await problems(), /^t: 2 messages from before it was compacted have no key/);
+  assert.match(await problems(), /^t: 2 messages predate compaction, have no key/);
   for (const value of ["x", "y", "2", "1"]) assert.equal(await ask("GET t"), `OK ${value}`);
   finish();
 });
 
-Deno.test("Compaction waits while most disks have little room, and says so", async () => {
+Deno.test("Compaction waits while most disks are low on space, and reports that", async () => {
   const { clock, finish, machines, problems, read, write } = await setUp();
   for (const machine of machines) machine.freeBytes = 1000;
   await write("a=1 a=2 a=3 a=4");
@@ -87,7 +87,7 @@ Deno.test("Compaction waits while most disks have little room, and says so", asy
   finish();
 });
 
-Deno.test("A quiet segment is sealed by segment.ms, and the retention deletes compacted ones", async () => {
+Deno.test("segment.ms seals an idle segment, and retention deletes compacted segments", async () => {
   const settings = {
     "cleanup.policy": "compact,delete",
     "segment.ms": "2000",
@@ -114,7 +114,7 @@ async function setUpQuiet() {
   return { ...cluster, partition, untilClean };
 }
 
-Deno.test("A quiet table loses a deleted value, and keeps only the tombstone at its end", async () => {
+Deno.test("Compaction of an idle topic removes a deleted value, and retains only the final tombstone", async () => {
   const { clock, finish, partition, read, untilClean, write } = await setUpQuiet();
   await write("a=1 a= b=1 b=");
   await untilClean(4);
@@ -130,7 +130,7 @@ Deno.test("A quiet table loses a deleted value, and keeps only the tombstone at 
   finish();
 });
 
-Deno.test("A quiet table loses a deleted value before a segment with only control records", async () => {
+Deno.test("Compaction of an idle topic removes a deleted value that precedes a segment of control records", async () => {
   const { administer, clock, finish, machines, partition, read, untilClean } = await setUpQuiet();
   const append = (value: string | null, sequence: number) =>
     administer((broker) =>
@@ -154,7 +154,7 @@ Deno.test("A quiet table loses a deleted value before a segment with only contro
   finish();
 });
 
-Deno.test("A quiet table that ends with a transaction marker loses old and aborted values", async () => {
+Deno.test("Compaction of an idle topic that ends with a transaction marker removes old and aborted values", async () => {
   for (const isCommit of [true, false]) {
     const { administer, clock, finish, machines, read, untilClean, write } = await setUpQuiet();
     const calls = (machines[0]!.node!.broker as ClusterBroker).transactionCalls;
@@ -178,7 +178,7 @@ Deno.test("A quiet table that ends with a transaction marker loses old and abort
     );
     const { records } = kafkaRecordsOf({ bytes, firstOffset: firstOffset! }, 1);
     const sent = [...batchesIn(records[0]!)].map((batch) => decodeBatchHeader(batch));
-    // A Kafka consumer reaches the end only by a batch that has the last offset.
+    // A Kafka consumer reaches the end only through a batch that contains the last offset.
     assert.deepEqual(sent.map(({ baseOffset, isControl }) => [baseOffset, isControl]), [
       [isCommit ? 2 : 1, false],
       [3, true],
@@ -187,7 +187,7 @@ Deno.test("A quiet table that ends with a transaction marker loses old and abort
   }
 });
 
-Deno.test("A node that is cut off serves a compacted topic only for a while", async () => {
+Deno.test("An isolated node serves a compacted topic only for a limited time", async () => {
   const { clock, finish, network, write, administer } = await setUp({
     ...COMPACT,
     "delete.retention.ms": "8000",
@@ -207,7 +207,7 @@ Deno.test("A node that is cut off serves a compacted topic only for a while", as
   finish();
 });
 
-Deno.test("HTTP passes a long gap in a few reads, in both directions", async () => {
+Deno.test("HTTP skips a large gap in a few reads, in both directions", async () => {
   const { administer, clock, finish, write } = await setUp();
   await write(`a=1${" b=1".repeat(5000)}`);
   await write("c=1");
@@ -237,7 +237,7 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
   finish();
 });
 
-Deno.test("A table has the newest value of a key in all partitions, and waits for the next", async () => {
+Deno.test("A key lookup returns the latest value across all partitions, and can wait for the next one", async () => {
   const { administer, clock, finish, machines, write } = await setUp(
     { ...COMPACT, "delete.retention.ms": "1000" },
     2,
@@ -269,7 +269,7 @@ Deno.test("A table has the newest value of a key in all partitions, and waits fo
   await clock.runFor(1000);
   assert.ok(hasChanged);
 
-  // The node doesn't read the tombstone before that is gone, too.
+  // Compaction also removes the tombstone before the node reads it.
   await write("gone= d=");
   await write("e=1");
   await clock.runFor(6000);
@@ -293,7 +293,7 @@ Deno.test("A table has the newest value of a key in all partitions, and waits fo
   finish();
 });
 
-Deno.test("A table whose keys don't fit into memory is refused, and so is a topic that is none", async () => {
+Deno.test("A key lookup is rejected if the key index exceeds memory, or if the topic is not compacted", async () => {
   const cluster = await startedCluster("tables", { shape: { keyBytes: 400 } });
   const { administer } = cluster;
   const key = ENCODER.encode("k1");
@@ -304,8 +304,8 @@ Deno.test("A table whose keys don't fit into memory is refused, and so is a topi
     return () => administer((broker) => broker.tables.newest(topic, key));
   };
   await assert.rejects(await fill("log", 1, {}), /needs a compacted topic.* on log/);
-  await assert.rejects(await fill("large", 1000), /keys of large take more than/);
-  // Only one of them fits at a time.
+  await assert.rejects(await fill("large", 1000), /key index of large exceeds/);
+  // Only one of the key indexes fits at a time.
   const [a, b] = [await fill("a", 100), await fill("b", 100)];
   for (const [ask, value] of [[a, "a"], [b, "b"], [a, "a"]] as const) {
     assert.equal(DECODER.decode((await ask()).row!.message.value!), value);
@@ -313,7 +313,7 @@ Deno.test("A table whose keys don't fit into memory is refused, and so is a topi
   cluster.finish();
 });
 
-Deno.test("A table has a key whose value is replaced and removed while the topic is read", async () => {
+Deno.test("A key index includes a key whose value is overwritten and compacted while the index loads", async () => {
   const { clock, finish, machines, read, write } = await setUp();
   await write("a=1 b=1 c=1 k=1");
   const { readOn } = KeyIndex.prototype;
@@ -322,13 +322,13 @@ Deno.test("A table has a key whose value is replaced and removed while the topic
     KeyIndex.prototype.readOn = readOn;
     return slow.promise;
   };
-  const answer = machines[0]!.node!.broker.tables.newest("t", ENCODER.encode("k"));
+  const response = machines[0]!.node!.broker.tables.newest("t", ENCODER.encode("k"));
   await clock.runFor(500);
   await write("k=2 d=1 e=1 f=1");
   await clock.runFor(3000);
   assert.equal(await read(), "a=1 b=1 c=1 k=2 d=1 e=1 f=1");
   slow.resolve();
-  const { row } = await clock.settle(answer, { maxMs: 1000 });
+  const { row } = await clock.settle(response, { maxMs: 1000 });
   assert.equal(DECODER.decode(row?.message.value ?? undefined), "2");
   finish();
 });

@@ -20,7 +20,7 @@ async function setUp() {
   await fill();
   const client = await clock.settle(SimKafkaClient.connect(cluster, "client", "n1"));
   const kafka: typeof client.ask = (...all) => clock.settle(client.ask(...all));
-  /** Reads up to the end that ListOffsets names. Keys and values are hexadecimal. */
+  /** Reads up to the latest offset from ListOffsets. Keys and values are hexadecimal. */
   const read = async () => {
     const latest = [{ name: NAME, partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
     const { topics } = await kafka("ListOffsets", 7, { replicaId: -1, topics: latest });
@@ -47,9 +47,9 @@ async function setUp() {
 const KEY = "0001" + "000167" + "000174" + "00000000";
 const NOBODYS_KEY = "0001" + "0000" + "0000" + "ffffffff";
 
-Deno.test("__consumer_offsets has positions and tombstones in Kafka's form, also when it is compacted", async () => {
+Deno.test("__consumer_offsets has offsets and tombstones in Kafka's format, even after compaction", async () => {
   const { clock, commit, finish, kafka, read, topic } = await setUp();
-  // A monitor may come before the first group.
+  // A monitoring tool may read it before the first group exists.
   const asked = { topics: [{ name: NAME }], allowAutoTopicCreation: true };
   assert.equal((await kafka("Metadata", 9, asked)).topics[0]!.errorCode, ERROR_CODES.NONE);
   assert.deepEqual(await read(), []);
@@ -59,7 +59,7 @@ Deno.test("__consumer_offsets has positions and tombstones in Kafka's form, also
   await clock.runUntil(() => topic().compaction.cleanedBefore === 8, { maxMs: STEP_MS_MAX });
   await commit(-1);
   const found = await read();
-  // Version 3, the offset, no leader epoch, no text. Then comes the time of the commit.
+  // Version 3, the offset, no leader epoch, no metadata. The commit timestamp follows.
   const headOf = (offset: number) => "0003" + `${offset}`.padStart(16, "0") + "ffffffff" + "0000";
   assert.deepEqual(
     found.map(({ key, value }) => [key, value?.slice(0, -16)]),
@@ -72,13 +72,13 @@ Deno.test("__consumer_offsets has positions and tombstones in Kafka's form, also
   finish();
 });
 
-Deno.test("__consumer_offsets ends with a message, and has nothing of ids or of an earlier topic of a name", async () => {
+Deno.test("__consumer_offsets ends with a message, and omits transactional ids and deleted topics", async () => {
   const { administer, clock, commit, fill, finish, machines, read, topic } = await setUp();
   await commit(1);
   await administer((broker) => broker.deleteTopic("t"));
   await fill();
   await commit(2);
-  await clock.runFor(1000); // the tombstone of the first position
+  await clock.runFor(1000); // the tombstone of the first offset
   const { host } = machines[topic().segments.at(-1)!.leader - 1]!;
   await administer((broker) => broker.transactions.init("id", { timeoutMs: 1000 }), host);
   const found = await read();
@@ -87,7 +87,7 @@ Deno.test("__consumer_offsets ends with a message, and has nothing of ids or of 
   finish();
 });
 
-Deno.test("__consumer_offsets is found by its id, and may only be read", async () => {
+Deno.test("__consumer_offsets can be found by its id, and is read-only", async () => {
   const { commit, finish, kafka } = await setUp();
   await commit(1);
   const describe = async (topic: { name: string | null; topicId?: string }) =>

@@ -4,15 +4,15 @@ import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_clu
 import { DiskCorruption } from "./disk_corruption.ts";
 import { findCorruptReplica } from "./replicas_checker.ts";
 
-/** So long that they are written directly to their extents, and read from there. */
+/** Large enough to be written directly to their extents, and read from there. */
 const MESSAGES = Array.from(
   { length: ENTRIES_PER_SEGMENT },
   (_, i) => `message ${i} rots `.repeat(1000),
 );
-/** Time between two checks. What a check finds is repaired meanwhile. */
+/** Interval between two checks. Corruption that a check finds is repaired within it. */
 const CHECK_MS = 500;
 
-Deno.test("A segment whose replicas are all corrupt is repaired, if they are corrupt at different places", async () => {
+Deno.test("A segment whose replicas are all corrupt is repaired if they are corrupt at different positions", async () => {
   const { ask, clock, connectKafka, machines } = await startedCluster("corrupt everywhere");
   assert.equal(await ask("REGISTER t"), "OK");
   for (const message of MESSAGES) assert.equal(await ask(`PUT t ${message}`), "OK");
@@ -39,10 +39,10 @@ Deno.test("A segment whose replicas are all corrupt is repaired, if they are cor
   }
 });
 
-/** So long that it is written directly to its extent, and read from there. */
+/** Large enough to be written directly to its extent, and read from there. */
 const MESSAGE = "a message that rots ".repeat(1000);
 
-Deno.test("A leader whose replica of the open segment is corrupt returns the entry from another replica", async () => {
+Deno.test("A leader with a corrupt replica of the open segment returns the message from another replica", async () => {
   const { ask, clock, connect, connectKafka, machines } = await startedCluster("corrupt leader");
   assert.equal(await ask("REGISTER t"), "OK");
   const leaderId: number = JSON.parse(await ask("STATE t")).leader_node;

@@ -1,10 +1,10 @@
 /**
- * Crashes a node at every step of a rollover, a failover, a repair, a stop, a deletion and a trim. The same small
- * simulation runs again and again. Each run crashes one node at the next step. A step is a message that a node sends
- * to another one, or a change that it makes on its disk.
+ * Crashes a node at every step of a rollover, failover, repair, shutdown, topic deletion and trim. The same small
+ * simulation runs repeatedly, and each run crashes one node at the next step. A step is a message between nodes, or a
+ * change to a node's disk.
  *
- * The seed is the number of the step. With a positive seed, odd steps are power losses and even steps are kills. With
- * a negative seed it is the other way round. Seed 0 crashes nothing and counts the steps.
+ * The seed is the step number. With a positive seed, odd steps are power losses and even steps are kills. A negative
+ * seed swaps the two. Seed 0 crashes nothing and counts the steps.
  *
  * @module
  */
@@ -19,12 +19,12 @@ import type { Shape } from "./shape.ts";
 import type { Transcript } from "./transcript.ts";
 import { TINY_LIMITS } from "../helpers/storage/tiny_limits.ts";
 
-/** How long the crashed node stays down. */
+/** Downtime of the crashed node. */
 const DOWN_MS = 250;
-/** How long clients send requests before the scenario begins. */
+/** Duration of client load before the scenario starts. */
 const WARM_UP_MS = 150;
 
-/** What a scenario uses. */
+/** Dependencies of a scenario. */
 export interface StepParts {
   clock: SimClock;
   transcript: Transcript;
@@ -36,7 +36,7 @@ export interface StepParts {
 
 interface CrashScenario {
   shape: Partial<Shape>;
-  /** The label of the first step that counts. `null`: any step. */
+  /** The label of the first step that counts. If `null`, counting starts at any step. */
   opensAt: MethodName | null;
   windowMs: number;
   /** Runs the scenario. Steps count only after it has called `arm()`. */
@@ -58,7 +58,7 @@ const NO_FAULTS: Shape = {
   messageBytes: 1024 * 1024,
   topics: ["t"],
   settings: [],
-  // More kinds of clients would multiply the steps, and each step is a run.
+  // More kinds of clients would multiply the steps, and each step costs a run.
   hasBackgroundLoad: false,
   producers: 2,
   batchChance: 0.2,
@@ -88,7 +88,7 @@ const NO_FAULTS: Shape = {
   faultPhaseMs: 6000,
   faultEveryMs: 1000,
   mustNotFail: false,
-  isBeyondPromise: false,
+  exceedsFaultTolerance: false,
 };
 
 /** A few small segments, and little load. */
@@ -118,7 +118,7 @@ const CRASH_SCENARIO_LIST = {
       leader.start();
     },
   },
-  /** A node is down for so long that its segments are copied to another one. */
+  /** A node is down long enough for repair to copy its segments to another node. */
   "steps:repair": {
     shape: { nodes: 4, maxSegmentEntries: 30, producers: 1, consumers: 0, thinkMsMax: 40 },
     opensAt: "copySlice",
@@ -148,7 +148,7 @@ const CRASH_SCENARIO_LIST = {
       leader.start();
     },
   },
-  /** A topic with some sealed segments is deleted under load, and created again. */
+  /** A topic with some sealed segments is deleted and recreated under load. */
   "steps:delete": {
     shape: SMALL_SEGMENTS,
     opensAt: null,
@@ -173,24 +173,24 @@ const CRASH_SCENARIO_LIST = {
   },
 } as const satisfies Record<string, CrashScenario>;
 
-/** The name of a scenario that is crashed at every step. */
+/** The name of a crash-at-every-step scenario. */
 export type CrashScenarioName = keyof typeof CRASH_SCENARIO_LIST;
 
-/** The scenarios that are crashed at every step, by name. */
+/** The crash-at-every-step scenarios, by name. */
 export const CRASH_SCENARIOS: Readonly<Record<CrashScenarioName, CrashScenario>> =
   CRASH_SCENARIO_LIST;
 
-/** Whether a scenario is one that is crashed at every step. */
+/** Whether a scenario is one of {@link CRASH_SCENARIOS}. */
 export function isCrashScenario(name: string): name is CrashScenarioName {
   return name in CRASH_SCENARIO_LIST;
 }
 
-/** The simulation's parameters for a scenario. */
+/** Returns the simulation parameters of a scenario. */
 export function shapeOf(name: CrashScenarioName): Shape {
   return { ...structuredClone(NO_FAULTS), ...structuredClone(CRASH_SCENARIOS[name].shape) };
 }
 
-/** Counts steps, and crashes the node that takes the step which the seed names. */
+/** Counts steps, and crashes the node that executes the step selected by the seed. */
 export class StepCrasher {
   readonly #scenario: CrashScenario;
   readonly #parts: StepParts;
@@ -203,7 +203,7 @@ export class StepCrasher {
     this.#parts = parts;
   }
 
-  /** How many steps counted so far. */
+  /** Number of steps counted so far. */
   get steps(): number {
     return this.#steps;
   }
@@ -217,7 +217,7 @@ export class StepCrasher {
     this.#isArmed = true;
   }
 
-  /** `machine` is about to send a message or to change its disk. */
+  /** Called before `machine` sends a message or changes its disk. */
   onStep(machine: Machine, label: string): void {
     if (!this.#isArmed || machine.state === "off") return;
     const { clock, transcript, seed } = this.#parts;

@@ -1,5 +1,5 @@
 /**
- * What dead letters inherit from their source topic `t`.
+ * Tests the settings that a dead-letter topic inherits from its source topic `t`.
  *
  * @module
  */
@@ -19,7 +19,7 @@ async function setUp(seed: string, settings: string) {
   const { call, put, say, take, wait } = cluster;
   return {
     ...cluster,
-    /** Rejects a new message, and waits for its letter and for the backup. */
+    /** Rejects a new message, and waits for its dead letter and for the backup. */
     reject: async (value: string) => {
       await put(1, value);
       const [offset] = await take("a");
@@ -42,7 +42,7 @@ async function setUp(seed: string, settings: string) {
   };
 }
 
-Deno.test("A new dead-letter topic stays out of the bucket with its source, and inherits a retention", async () => {
+Deno.test("A new dead-letter topic inherits the backup exclusion and the retention of its source", async () => {
   const cluster = await setUp("inherits", `${PRIVATE} retention_ms=60000`);
   await cluster.reject(SECRET);
   assert.deepEqual(await cluster.letter("dlq.t.q", 0), { value: SECRET, isOmitted: false });
@@ -51,7 +51,7 @@ Deno.test("A new dead-letter topic stays out of the bucket with its source, and 
   cluster.finish();
 });
 
-Deno.test("A queue's own dead-letter topic leaves the backup when its source does", async () => {
+Deno.test("A queue's default dead-letter topic is excluded from the backup when its source is", async () => {
   const cluster = await setUp("later", "");
   await cluster.reject("public-4711");
   assert.ok(cluster.isInBucket("public-4711"));
@@ -66,7 +66,7 @@ Deno.test("A queue's own dead-letter topic leaves the backup when its source doe
   cluster.finish();
 });
 
-Deno.test("A shared dead-letter topic that is backed up gets no copy of a message that isn't", async () => {
+Deno.test("A shared dead-letter topic that is backed up gets no copy of a message that is excluded from the backup", async () => {
   const cluster = await setUp("shared", PRIVATE);
   assert.equal(
     await cluster.ask("REGISTER dlq.all errors.deadletterqueue.group.enable=true"),
@@ -77,7 +77,7 @@ Deno.test("A shared dead-letter topic that is backed up gets no copy of a messag
   assert.equal(cluster.isInBucket(SECRET), false);
   assert.deepEqual(await cluster.letter("dlq.all", 0), { value: null, isOmitted: true });
   assert.equal((await cluster.settingsOf("dlq.all"))["remote.storage.enable"], undefined);
-  const { sent } = await cluster.call(({ queues }) =>
+  const { redriven: sent } = await cluster.call(({ queues }) =>
     queues.redriveMessages({ queue: "q", topic: "t" })
   );
   assert.deepEqual([sent, await cluster.take("b")], [1, [0]]);

@@ -1,5 +1,5 @@
 /**
- * The rights that dead letters need, and the resources that they use.
+ * Tests the ACLs that dead letters require, and the resources that they use.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { DEAD_LETTER_COPY_SETTING, DEAD_LETTER_TOPIC_SETTING } from "../../serve
 import { keyedBatch } from "../helpers/records/mod.ts";
 import { QUEUE, setUp as setUpQueues } from "./queues/directed.ts";
 
-/** Longer than the backoff after which a report names the problem, milliseconds. */
+/** Longer than the backoff after which the status report shows the problem, in milliseconds. */
 const PROBLEM_MS = 15_000;
 const KEY = new Uint8Array(32);
 const CREDENTIAL = {
@@ -29,15 +29,15 @@ async function setUp(seed: string) {
   for (const user of ["admin", "eve"]) {
     await call(({ users }) => users.put(user, { credentials: [CREDENTIAL] }));
   }
-  const rights = (operation: "read" | "write", name: string) =>
+  const acls = (operation: "read" | "write", name: string) =>
     [{ operation, resource: "topic", name, isPrefix: false }] as const;
   return {
     ...cluster,
-    grant: (...right: Parameters<typeof rights>) =>
-      call(({ users }) => users.alterAcls("eve", { add: rights(...right) })),
-    revoke: (...right: Parameters<typeof rights>) =>
-      call(({ users }) => users.alterAcls("eve", { remove: rights(...right) })),
-    /** `user`: `null` for the cluster's owner. */
+    grant: (...acl: Parameters<typeof acls>) =>
+      call(({ users }) => users.alterAcls("eve", { add: acls(...acl) })),
+    revoke: (...acl: Parameters<typeof acls>) =>
+      call(({ users }) => users.alterAcls("eve", { remove: acls(...acl) })),
+    /** Configures the dead-letter topic as `user`, or as the cluster's owner if that is `null`. */
     choose: (user: string | null, setting: string, value: string | null) =>
       call(({ queues }) => queues.configure("q", { [setting]: value }, { chooser: user })),
     rejectOne: async () => {
@@ -45,7 +45,7 @@ async function setUp(seed: string) {
       const [offset] = await take("a");
       assert.ok(await say("a", "reject", offset!));
     },
-    /** The number of letters, and why no further one is written. */
+    /** Returns the number of dead letters, and the reason why further ones are blocked. */
     outcome: async () => {
       await wait(PROBLEM_MS);
       const { deadLetters, problem } = await report();
@@ -54,7 +54,7 @@ async function setUp(seed: string) {
   };
 }
 
-Deno.test("Dead letters wait while the user who chose their topic may not read their source", async () => {
+Deno.test("Dead letters are blocked while the user who configured their topic may not read their source", async () => {
   const { call, choose, configure, finish, grant, outcome, rejectOne, revoke } = await setUp(
     "topic",
   );
@@ -80,7 +80,7 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
   finish();
 });
 
-Deno.test("Dead letters wait if copies were switched on by a user who may not read them", async () => {
+Deno.test("Dead letters are blocked if copying was enabled by a user who may not read the messages", async () => {
   const { call, choose, finish, outcome, rejectOne } = await setUp("copy");
   const refused = /^0 .*eve configured message copies/;
   await choose(null, DEAD_LETTER_COPY_SETTING, "false");
@@ -93,7 +93,7 @@ Deno.test("Dead letters wait if copies were switched on by a user who may not re
   await choose(null, DEAD_LETTER_COPY_SETTING, null);
   assert.equal(await outcome(), "1 null");
 
-  // A user who only undoes their own choice leaves nothing behind.
+  // A user who only reverts their own change leaves no restriction behind.
   await choose("eve", DEAD_LETTER_COPY_SETTING, "false");
   await choose("eve", DEAD_LETTER_COPY_SETTING, null);
   await rejectOne();
@@ -101,7 +101,7 @@ Deno.test("Dead letters wait if copies were switched on by a user who may not re
   finish();
 });
 
-Deno.test("The dead letters of a batch take work in proportion to its messages", async () => {
+Deno.test("Dead-lettering a batch takes work proportional to its number of messages", async () => {
   const { call, delay, finish, report, take, wait } = await setUpQueues("cost", "", {
     nodes: 1,
   });
@@ -115,7 +115,7 @@ Deno.test("The dead letters of a batch take work in proportion to its messages",
     return next.call(this);
   };
   using _restore = { [Symbol.dispose]: () => void (BatchReader.prototype.next = next) };
-  // As with receipts, each job becomes a run of its own.
+  // As with receipts, each message becomes a separate run.
   const said = offsets.map((
     first,
   ) => ({ holder: "a", action: "reject", first, end: first + 1, reason: `${first}` } as const));
@@ -128,12 +128,12 @@ Deno.test("The dead letters of a batch take work in proportion to its messages",
   finish();
 });
 
-/** One batch with one message of this size. It is compressed to a few bytes. */
+/** Returns a batch with one message of the given size, which compresses to a few bytes. */
 function compressedBatch(bytes: number): Uint8Array {
   return keyedBatch([{ key: null, value: "x".repeat(bytes) }], { codec: "zstd" });
 }
 
-Deno.test("Dead letters of many queues are written within the node's memory for them", async () => {
+Deno.test("Dead letters of many queues are written within the node's memory limit", async () => {
   const { call, clock, finish, take, wait } = await setUpQueues("memory", "", { nodes: 1 });
   const messageBytes = 900_000, names = Array.from({ length: 6 }, (_, at) => `q${at}`);
   for (const _ of [0, 1]) {
@@ -173,7 +173,7 @@ Deno.test("Dead letters of many queues are written within the node's memory for 
   finish();
 });
 
-Deno.test("Dead letters count toward the quota of the user who rejects, and delay no other user's", async () => {
+Deno.test("Dead letters count toward the quota of the rejecting user, and do not delay those of other users", async () => {
   const { call, finish, put, report, take, wait } = await setUp("quota");
   await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, inBytesPerSecond: 50_000 } }));
   for (let left = 6; left > 0; left--) {

@@ -1,5 +1,5 @@
 /**
- * A simulated cluster without random faults, for tests that decide each step themselves.
+ * A simulated cluster without random faults, for directed tests, which control each step.
  *
  * @module
  */
@@ -16,9 +16,9 @@ import type { Shape } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
-/** How long a step of such a test may take, in simulated milliseconds. */
+/** Timeout of one test step, in simulated milliseconds. */
 export const STEP_MS_MAX = 60_000;
-/** A segment with so many entries is sealed. */
+/** Number of messages at which a segment is sealed. */
 export const ENTRIES_PER_SEGMENT = 4;
 
 /** A Kafka client whose calls run the simulation until their response arrives. */
@@ -32,7 +32,7 @@ export interface DirectedCluster {
   readonly clock: SimClock;
   readonly network: SimNetwork;
   readonly machines: readonly Machine[];
-  /** The nodes' settings. A change counts from the next start of a node. */
+  /** The nodes' settings. A change takes effect when a node next starts. */
   readonly shape: Shape;
   /** The nodes use it if `shape.bucket` is set. */
   readonly bucket: SimBucket;
@@ -40,15 +40,15 @@ export interface DirectedCluster {
   readonly failures: readonly string[];
   /** Starts all machines, and waits until all of them are voters. */
   start(): Promise<void>;
-  /** Connects a text client to a machine. The result sends one request and returns the response. */
+  /** Connects a text client to a machine. Returns a function that sends one request and returns the response. */
   connect(host: string): Promise<(text: string) => Promise<string>>;
   /** Connects a Kafka client to a machine, by default the first one. */
   connectKafka(host?: string): Promise<DirectedKafkaClient>;
-  /** Calls the broker of a node, by default the first one. So do administrators, by HTTP. */
+  /** Calls the broker of a node, by default the first one, as an admin request over HTTP does. */
   administer<T>(call: (broker: Broker) => Promise<T>, host?: string): Promise<T>;
-  /** Begins to remove a node. */
+  /** Starts the removal of a node. */
   removeNode(id: number, host?: string): Promise<void>;
-  /** Checks that the simulation found no violation, and ends all machines. */
+  /** Asserts that the simulation found no violation, and stops all machines. */
   finish(): void;
 }
 
@@ -64,8 +64,8 @@ export interface DirectedClusterOptions {
 }
 
 /**
- * Makes the machines, by default three. They are not started yet. `onBytes` is described at
- * {@link MachineEnvironment}. `diskLatencyMs` is how long each call to a disk takes; by default the seed draws it.
+ * Creates the machines, by default three, without starting them. See {@link MachineEnvironment} for `onBytes`.
+ * `diskLatencyMs` is the latency of each disk call; by default the seed determines it.
  */
 export function directedCluster(
   seed: string,
@@ -149,7 +149,7 @@ export function directedCluster(
   };
 }
 
-/** A {@link directedCluster} that has started, and a client of its first node. `shape` changes the settings. */
+/** Returns a running {@link directedCluster} and a client of its first node. `shape` overrides the settings. */
 export async function startedCluster(
   seed: string,
   { shape = {}, ...options }: DirectedClusterOptions & { shape?: Partial<Shape> } = {},

@@ -1,7 +1,6 @@
 /**
- * Corrupts disks: flips bits, truncates files and restores old copies of files. Only one machine at a time has a
- * corrupt disk, and no other one before that disk is replaced. The cluster must lose nothing when a minority of the
- * replicas is corrupt.
+ * Corrupts disks: flips bits, truncates files, and restores old copies of files. At most one machine has a corrupt disk
+ * until that disk is replaced. The cluster must lose no data while a minority of the replicas is corrupt.
  *
  * @module
  */
@@ -10,10 +9,10 @@ import { Buffer } from "node:buffer";
 import type { SeededRandom, SimDrive } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 
-/** How many bytes are searched for one that is not zero. */
+/** Number of bytes to search for a nonzero byte. */
 const SEARCH_BYTES = 64 * 1024;
 
-/** One per simulation. */
+/** Injects the disk corruption of one simulation, and tracks the affected machine. */
 export class DiskCorruption {
   readonly #random: SeededRandom;
   #victim: Machine | null = null;
@@ -29,7 +28,7 @@ export class DiskCorruption {
     return this.#victim !== null && this.#victim.drive === this.#drive ? this.#victim : null;
   }
 
-  /** Whether more than a fence was corrupted in this simulation. */
+  /** Whether anything other than a fence was corrupted in this simulation. */
   get hasCorrupted(): boolean {
     return this.#hasCorrupted;
   }
@@ -39,7 +38,7 @@ export class DiskCorruption {
     return this.victim === null || this.victim === machine;
   }
 
-  /** Flips a bit of a byte that is not zero. Returns where. */
+  /** Flips a bit in a nonzero byte. Returns its location. */
   flip(machine: Machine): string | null {
     const file = this.#pickFile(machine);
     if (file === null) return null;
@@ -54,7 +53,7 @@ export class DiskCorruption {
     return null;
   }
 
-  /** Flips a bit in each copy of `pattern` on the disk. Returns whether there was one. */
+  /** Flips a bit in each occurrence of `pattern` on the disk. Returns whether there was any. */
   flipIn(machine: Machine, pattern: Uint8Array): boolean {
     const { drive } = machine;
     let isFound = false;
@@ -69,7 +68,7 @@ export class DiskCorruption {
     return isFound;
   }
 
-  /** Truncates a file. The machine's node must not run. */
+  /** Truncates a file. The machine's node must be down. */
   cut(machine: Machine): string | null {
     const file = this.#pickFile(machine);
     if (file === null) return null;
@@ -78,7 +77,7 @@ export class DiskCorruption {
     return `${machine.host} ${file} to ${length}`;
   }
 
-  /** Copies a file. The result restores that copy; the machine's node must not run then. */
+  /** Copies a file. Returns a function that restores the copy, which requires the machine's node to be down. */
   copy(machine: Machine): (() => string) | null {
     const { drive } = machine;
     const file = this.#pickFile(machine);

@@ -1,5 +1,5 @@
 /**
- * Draws the shape of a simulation from its seed.
+ * Generates the shape (the parameters) of a simulation from its seed.
  *
  * @module
  */
@@ -43,7 +43,7 @@ const USUAL_FAULTS: Readonly<Partial<Record<FaultName, number>>> = {
   rollingRestart: 1,
 };
 
-/** Draws a simulation's parameters, for a certain scenario if one is given. */
+/** Generates random simulation parameters, and applies the scenario if one is given. */
 export function drawShape(
   random: SeededRandom,
   options: { scenario: FaultScenarioName | null },
@@ -61,14 +61,14 @@ export function drawShape(
   const topics = random.chance(0.3) ? ["t", "u"] : ["t"];
   const shape: Shape = {
     nodes,
-    // A cluster that starts with one node can't survive the loss of unsynced entries.
+    // A cluster that starts with one node can't survive the loss of unsynced messages.
     lateNodes: durability === "each" ? lateNodes : 0,
     replicationFactor: random.pick([1, 2, 3, 3, 3, 3, 3]),
     durability,
     maxSegmentEntries: 5 + random.below(46),
     maxSegmentBytes: random.chance(0.2) ? 600 : MIB,
     monitorCheckMs: random.pick([300, 1000, 10_000]),
-    // Longer than all faults together. Some scenarios have a shorter one.
+    // Longer than the entire fault phase. Some scenarios use a shorter value.
     balanceAfterMs: 60_000,
     moveBytesPerSecond: random.fork("moves").pick([undefined, undefined, 5000, 5000, 1e6]),
     raftSnapshotEntries: random.pick([15, 40, 200, 10_000]),
@@ -84,7 +84,7 @@ export function drawShape(
     batchEntriesMax: random.pick([2, 3, 8]),
     consumers: random.below(4),
     readers: random.pick([0, 0, 1, 2]),
-    // At full speed only in some seeds without a scenario, since each client takes time.
+    // These clients are expensive, so they run at full speed only in some seeds without a scenario.
     kafkaProducers: options.scenario === null && !usesScenario
       ? random.fork("idempotent").pick([0, 0, 1])
       : 0,
@@ -116,14 +116,14 @@ export function drawShape(
     faultPhaseMs: 3_000 + random.below(5_500),
     faultEveryMs: random.pick([150, 500, 1500]),
     mustNotFail: false,
-    isBeyondPromise: false,
+    exceedsFaultTolerance: false,
     ...(scenario && copyOf(SCENARIOS[scenario])),
   };
-  // Several, so that their batches are joined.
+  // Several clients, so that their batches are coalesced.
   if (shape.isPipelined) shape.kafkaProducers *= 3;
-  // Deleting a topic causes errors for clients, and deleted entries can't be distinguished from lost ones.
-  if (shape.mustNotFail || shape.isBeyondPromise) shape.recreated = null;
-  if (shape.isBeyondPromise) {
+  // Deleting a topic causes client errors, and deleted messages can't be distinguished from lost ones.
+  if (shape.mustNotFail || shape.exceedsFaultTolerance) shape.recreated = null;
+  if (shape.exceedsFaultTolerance) {
     const nothing = { trimEveryMs: 0, settings: [], isEmptied: false, kafkaProducers: 0 };
     // The checks of idempotent producers, groups and transactions allow no loss.
     Object.assign(shape, nothing, { hasBackgroundLoad: false });
@@ -140,7 +140,7 @@ function drawRetention(random: SeededRandom): string {
   ]);
 }
 
-/** Copies a scenario, since a simulation may change its own shape. */
+/** Copies a scenario, because a simulation may modify its shape. */
 function copyOf(scenario: Readonly<Partial<Shape>>): Partial<Shape> {
   return structuredClone(scenario);
 }

@@ -1,6 +1,6 @@
 /**
- * Searches all files of three nodes, and all objects of their bucket, for marked values after each kind of deletion. Beside
- * them are a queue, transactions, and topics that have fallen quiet: these share files and objects with the marked values.
+ * After each kind of deletion, searches all files of three nodes and all objects in their bucket for marked values. A
+ * queue, transactions and idle topics share files and objects with the marked values.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { BackedUpSite } from "./bucket/backed_up_site.ts";
 import { DELAY_MS, JOBS, TABLE } from "./bucket/clients.ts";
 import type { Content } from "./bucket/history.ts";
 import { drawBucketShape } from "./bucket/shape.ts";
-import { BrokenPromiseError, hasText } from "./bucket/site.ts";
+import { GuaranteeViolationError, hasText } from "./bucket/site.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const MARK = "personal-data";
@@ -23,7 +23,7 @@ const QUIET_TABLE = "quiet-table";
 const SEGMENT_ENTRIES = 8;
 const KEYS = Array.from({ length: SEGMENT_ENTRIES + 3 }, (_, index) => `person ${index}`);
 
-/** A cluster whose minutes and days are fractions of a second. Node 2 leads all partitions. */
+/** A cluster whose intervals of minutes and days are scaled to fractions of a second. Node 2 leads all partitions. */
 class ErasureSite extends BackedUpSite {
   readonly own: SeededRandom = new SeededRandom("erasure clients");
 
@@ -43,7 +43,7 @@ class ErasureSite extends BackedUpSite {
     this.clients.isCalm = true;
   }
 
-  /** Starts the cluster, and writes the marked values: a sealed segment of them, and some in the open one. */
+  /** Starts the cluster, and writes marked values to a sealed segment and to the open segment. */
   async prepare(topic: string, content: Partial<Content> = {}): Promise<void> {
     const { clients, own } = this;
     await this.begin({ hasLocalRetention: false, leaders: { all: 2 } });
@@ -76,14 +76,14 @@ class ErasureSite extends BackedUpSite {
     }
   }
 
-  /** One append for each message, so that segments end in time. */
+  /** Appends each message separately, so that segments are sealed at their limit. */
   async append(partition: string, contents: readonly Content[]): Promise<void> {
     for (const content of contents) {
       await this.settle("an append", this.clients.append(partition, [content], this.own));
     }
   }
 
-  /** No client writes meanwhile: nothing overwrites the values by chance. */
+  /** Waits for erasure without client writes, so that nothing overwrites the values by chance. */
   async awaitErased(): Promise<void> {
     await this.poll(
       () => `the values leave ${this.search(MARK)}`,
@@ -100,7 +100,7 @@ class ErasureSite extends BackedUpSite {
     await this.poll("a sweep ends", () => last() !== before);
   }
 
-  /** Restores the oldest and the newest restore point, and compares them with all that clients were told. */
+  /** Restores the oldest and the latest restore point, and compares them with the client history. */
   async restoreEach(): Promise<void> {
     const times = this.bucket.names().flatMap((name) => parseRestorePointName(name)?.timeMs ?? []);
     for (const timeMs of new Set([times[0]!, times.at(-1)!])) {
@@ -108,7 +108,7 @@ class ErasureSite extends BackedUpSite {
     }
   }
 
-  /** Waits until the job `bucket-sweep` has a problem, or none. Returns what `check` says about it. */
+  /** Waits until the job `bucket-sweep` fails or recovers. Returns the report of `check` on it. */
   async awaitSweepJob(
     { isFailing }: { isFailing: boolean },
   ): Promise<BackgroundJobReport["problem"]> {
@@ -127,7 +127,7 @@ class ErasureSite extends BackedUpSite {
   }
 }
 
-/** Whether an object has both marked values and those of a quiet topic. */
+/** Whether an object contains both marked values and values of an idle topic. */
 function isShared([name, { bytes }]: [string, { bytes: Uint8Array }]): boolean {
   return name.includes("/tail/days/") && hasText(bytes, MARK) && hasText(bytes, `${QUIET} `);
 }
@@ -138,7 +138,7 @@ function test(name: string, play: (site: ErasureSite) => Promise<void>): void {
     try {
       await play(site);
     } catch (error) {
-      if (!(error instanceof BrokenPromiseError)) throw error;
+      if (!(error instanceof GuaranteeViolationError)) throw error;
     } finally {
       site.end();
     }
@@ -146,25 +146,25 @@ function test(name: string, play: (site: ErasureSite) => Promise<void>): void {
   });
 }
 
-test("No file and no object has a value of a deleted topic", async (site) => {
+test("No file or object contains a value of a deleted topic", async (site) => {
   await site.prepare(PEOPLE, { dueMs: site.clock.wallMs() + DELAY_MS });
   await site.deletePeople();
   await site.awaitErased();
 });
 
-test("No file and no object has a value that retention has deleted", async (site) => {
+test("No file or object contains a value that retention has deleted", async (site) => {
   await site.prepare(PEOPLE);
   await site.settle("a setting", site.broker.changeSettings(PEOPLE, { "retention.ms": "1000" }));
   await site.awaitErased();
 });
 
-test("No file and no object has a value that was trimmed, also of the open segment", async (site) => {
+test("No file or object contains a trimmed value, including from the open segment", async (site) => {
   await site.prepare(PEOPLE);
   await site.settle("the trim", site.broker.deleteRecords(PEOPLE, KEYS.length));
   await site.awaitErased();
 });
 
-test("No file and no object has a value whose key has a tombstone, in any generation", async (site) => {
+test("No file or object contains a value whose key has a tombstone, in any generation", async (site) => {
   await site.prepare(TABLE);
   const lag = { "max.compaction.lag.ms": "500" };
   await site.settle("a setting", site.broker.changeSettings(TABLE, lag));
@@ -175,7 +175,7 @@ test("No file and no object has a value whose key has a tombstone, in any genera
   await site.awaitErased();
 });
 
-test("No file has a deleted value after power losses, also of a node that was off", async (site) => {
+test("No file contains a deleted value after power losses, including on a node that was down", async (site) => {
   await site.prepare(PEOPLE);
   const [, second, third] = site.machines;
   third!.crash();
@@ -189,7 +189,7 @@ test("No file has a deleted value after power losses, also of a node that was of
   await site.awaitErased();
 });
 
-test("A sweep reports a tail object that it can't read, and erases the others", async (site) => {
+test("A sweep reports an unreadable tail object, and erases the others", async (site) => {
   await site.prepare(PEOPLE);
   const name = `${site.folder}/tail/days/0-damaged`;
   await site.settle("a write", site.bucket.store().put(name, new Uint8Array(100)));

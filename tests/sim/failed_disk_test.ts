@@ -5,7 +5,7 @@ import { directedCluster, ENTRIES_PER_SEGMENT, startedCluster } from "./directed
 
 /** A failover takes about a second. */
 const TAKEN_OVER_AFTER_MS = 3000;
-/** Longer than any test: the disk hangs. */
+/** A disk latency longer than any test, which simulates a hanging disk. */
 const HANGING_MS = 1e9;
 
 for (
@@ -51,7 +51,7 @@ for (
     assert.equal(metrics.current_leader, null);
     assert.notEqual(metrics.state, "Leader");
     assert.ok(clock.nowMs() - fromMs < 100, "it answers immediately");
-    // What the console shows of the cluster is made from these. Otherwise it would still show what was before.
+    // The console's view of the cluster is built from these. Otherwise it would show stale data.
     const reports = victim.node!.broker;
     assert.match(reports.notReadyReason()!, /^the node's storage has failed: ./);
     assert.equal(machines[victimId % 3]!.node!.broker.notReadyReason(), null);
@@ -65,7 +65,7 @@ for (
   });
 }
 
-Deno.test("When the disk of a segment's leader hangs, appends are answered and another node takes over", async () => {
+Deno.test("When a leader's disk hangs, appends get a response and the partition fails over", async () => {
   const cluster = directedCluster("a disk that says nothing");
   const { clock, machines } = cluster;
   await cluster.start();
@@ -76,15 +76,15 @@ Deno.test("When the disk of a segment's leader hangs, appends are answered and a
   assert.equal(await ask("PUT t value"), "OK");
   await clock.runFor(DISK_STALL_MS + TAKEN_OVER_AFTER_MS);
   assert.equal(await ask("PUT t value"), "OK");
-  // The node still gets segments to lead, and hands them over.
+  // The node is still assigned new segments, and transfers their leadership.
   for (let i = 0; i < 6 * ENTRIES_PER_SEGMENT; i++) {
     assert.equal(await ask(`PUT t later ${i}`), "OK");
   }
   cluster.finish();
 });
 
-// A new Raft leader hears the node, which never confirms an entry.
-Deno.test("A node whose disk hangs blocks no topic after Raft's leader has changed, and serves its clients", async () => {
+// A new Raft leader has contact with the node, but the node never acknowledges an entry.
+Deno.test("A node whose disk hangs blocks no topic after a Raft leader change, and serves its clients", async () => {
   const cluster = directedCluster("a disk that hangs for long");
   const { clock, machines } = cluster;
   await cluster.start();
@@ -107,8 +107,8 @@ Deno.test("A node whose disk hangs blocks no topic after Raft's leader has chang
   cluster.finish();
 });
 
-// Raft's leader takes what the node leads. But the other node doesn't know that the disk hangs, and gives it more.
-Deno.test("A node whose disk hangs hands on at once what it is given after others have taken its topics", async () => {
+// The Raft leader takes over the node's partitions. The third node is unaware that the disk hangs, and assigns it more.
+Deno.test("A node whose disk hangs immediately transfers any leadership that it is assigned after a failover", async () => {
   const cluster = directedCluster("a disk that hangs under a quiet topic");
   const { clock, machines } = cluster;
   await cluster.start();
@@ -124,23 +124,23 @@ Deno.test("A node whose disk hangs hands on at once what it is given after other
     const noticedMs = clock.nowMs() + DISK_STALL_MS;
     for (let i = 0; i < 50 * ENTRIES_PER_SEGMENT; i++) {
       const fromMs = clock.nowMs();
-      const answer = await ask(`PUT t value ${i}`);
-      if (fromMs > noticedMs) assert.equal(answer, "OK");
-      assert.ok(clock.nowMs() - fromMs < 1000, `${clock.nowMs() - fromMs} ms: ${answer}`);
+      const response = await ask(`PUT t value ${i}`);
+      if (fromMs > noticedMs) assert.equal(response, "OK");
+      assert.ok(clock.nowMs() - fromMs < 1000, `${clock.nowMs() - fromMs} ms: ${response}`);
       await clock.runFor(100);
     }
   }
   cluster.finish();
 });
 
-Deno.test("A node that lost unsynced entries counts as uncertain, even if it restarts with durability each", async () => {
+Deno.test("A node that lost unsynced messages is uncertain, even if it restarts with durability each", async () => {
   const cluster = await startedCluster("a disk that was not synced", {
     shape: { durability: "none" },
   });
   const { ask: queryFirstPass, clock, machines, network, shape } = cluster;
   assert.equal(await queryFirstPass("REGISTER t"), "OK");
   assert.equal(machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments[0]!.leader, 1);
-  network.cut("n1", "n3"); // only nodes 1 and 2 get it
+  network.cut("n1", "n3"); // only nodes 1 and 2 receive the message
   assert.equal(await queryFirstPass("PUT t value"), "OK");
   machines[1]!.crash("lost");
   machines[0]!.kill();
@@ -156,7 +156,7 @@ Deno.test("A node that lost unsynced entries counts as uncertain, even if it res
 });
 
 for (const role of ["leader", "follower"] as const) {
-  Deno.test(`With two replicas, every append is answered OK while the disk of the segment's ${role} hangs`, async () => {
+  Deno.test(`With two replicas, every append succeeds while the disk of the segment's ${role} hangs`, async () => {
     const cluster = directedCluster(`two replicas, and the ${role}'s disk hangs`);
     const { clock, machines } = cluster;
     await cluster.start();

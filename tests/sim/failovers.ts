@@ -1,8 +1,8 @@
 /**
- * When others take over from a node, when they don't, and what the node may still say. Each situation shows one rule of
- * spec/DESIGN.md §6, "When a failover begins", and has a planted bug.
+ * Directed tests of when a failover happens, when it doesn't, and which responses the old leader may still send. Each
+ * situation covers one failure detection rule (docs/internals/failure-detection.md), and has a planted bug.
  *
- * `deno run -A tests/sim/failovers.ts NAME SEEDS` runs one of them with so many seeds.
+ * `deno run -A tests/sim/failovers.ts NAME SEEDS` runs one situation with the given number of seeds.
  *
  * @module
  */
@@ -22,33 +22,33 @@ import { framesIn, joinFrames } from "./rpc_tap.ts";
 import type { Fetched } from "./fetched.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 
-/** With the sign, a partition takes messages again within this time, in milliseconds. No timeout is so short. */
+/** Maximum failover time after a closed port is detected, in milliseconds. It is shorter than any timeout. */
 const QUICK_MS = 150;
 /** Long enough for connections, elections and repairs after a fault. */
 const SETTLE_MS = 3000;
 
-/** A request. `answer` is `null` until the response arrives. */
+/** A pending request. `response` is `null` until the response arrives. */
 interface Pending<T> {
-  answer: T | null;
+  response: T | null;
 }
 
-function pending<T>(response: Promise<T>): Pending<T> {
-  const sent: Pending<T> = { answer: null };
-  response.then((answer) => sent.answer = answer, () => {});
+function pending<T>(request: Promise<T>): Pending<T> {
+  const sent: Pending<T> = { response: null };
+  request.then((response) => sent.response = response, () => {});
   return sent;
 }
 
-/** A cluster, and a topic with one message, which a `GET` has taken. */
+/** A cluster with a topic that has one message, which a `GET` has consumed. */
 class Scene {
   cluster!: DirectedCluster;
   topic = "";
-  /** The node that led the topic at first, and all others. */
+  /** The topic's initial leader, and all other nodes. */
   leader!: Machine;
   others!: Machine[];
-  /** Raft's messages for which this is true are lost. */
+  /** Raft messages that match this predicate are dropped. */
   isLost: (message: Message) => boolean = () => false;
 
-  /** `role`: what the topic's leader is in Raft. */
+  /** Creates a scene. `role` is the Raft role of the topic's leader. */
   static async of(seed: number, role: "leads" | "follows", nodes = 3): Promise<Scene> {
     const scene = new Scene();
     const { ask, ...cluster } = await startedCluster(`failovers ${seed}`, {
@@ -73,14 +73,14 @@ class Scene {
     return this.others.map(({ host }) => host);
   }
 
-  /** The running node that leads the latest term, if any does. */
+  /** The running Raft leader of the latest term, if any. */
   get raftLeader(): Machine | undefined {
     const raftOf = ({ node }: Machine) => node?.inspect().raft;
     return this.cluster.machines.filter((machine) => raftOf(machine)?.role === "leader")
       .sort((a, b) => raftOf(b)!.term - raftOf(a)!.term)[0];
   }
 
-  /** The topic's open segment, as another node than its first leader knows it. */
+  /** The topic's open segment, according to a node other than the initial leader. */
   get segment(): SegmentInfo {
     return openSegmentOf(this.others[0]!.node!.inspect().metadata.partitions.get(this.topic)!);
   }
@@ -93,7 +93,7 @@ class Scene {
     return this.cluster.clock.runFor(ms);
   }
 
-  /** Returns how long it took. */
+  /** Waits for a condition. Returns the elapsed time. */
   async until(condition: () => boolean): Promise<number> {
     const { clock } = this.cluster;
     const startMs = clock.nowMs();
@@ -101,7 +101,7 @@ class Scene {
     return clock.nowMs() - startMs;
   }
 
-  /** Waits until the next segment has a second message. Returns how long that took. */
+  /** Waits until a second message is appended in the next segment. Returns the elapsed time. */
   async takeOver(): Promise<number> {
     const { clock, connect } = this.cluster;
     const startMs = clock.nowMs();
@@ -110,7 +110,7 @@ class Scene {
     return clock.nowMs() - startMs;
   }
 
-  /** Sends a text request to the first leader. */
+  /** Sends a text request to the initial leader. */
   async send(request: string): Promise<Pending<string>> {
     const client = await this.cluster.clock.settle(
       SimClient.connect(this.cluster, "client", this.leader.host),
@@ -118,12 +118,12 @@ class Scene {
     return pending(client.ask((out) => out.addCommand(request)));
   }
 
-  /** Fetches from the first leader, as a consumer that has read the first message. */
+  /** Fetches from the initial leader, as a consumer that has read the first message. */
   async fetch(waitMs = 0): Promise<Pending<Fetched>> {
     return pending((await this.#connectKafka()).fetch(this.topic, 1, { waitMs }));
   }
 
-  /** Asks the first leader for the latest offset. */
+  /** Requests the latest offset from the initial leader. */
   async listOffsets(): Promise<Pending<{ errorCode: number }>> {
     const topics = [{ name: this.topic, partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
     const response = (await this.#connectKafka()).ask("ListOffsets", 7, { topics });
@@ -133,8 +133,8 @@ class Scene {
   /** The high watermark in the response to {@link fetch}. */
   async highWatermark(): Promise<number> {
     const sent = await this.fetch();
-    await this.until(() => sent.answer !== null);
-    return sent.answer!.highWatermark;
+    await this.until(() => sent.response !== null);
+    return sent.response!.highWatermark;
   }
 
   #connectKafka(): Promise<SimKafkaClient> {
@@ -142,8 +142,8 @@ class Scene {
     return cluster.clock.settle(SimKafkaClient.connect(cluster, "client", leader.host));
   }
 
-  /** Stops the first leader's process for some time. */
-  async standStill(ms: number): Promise<void> {
+  /** Pauses the initial leader's process for the given time. */
+  async pauseLeader(ms: number): Promise<void> {
     this.leader.pause();
     await this.wait(ms);
     this.leader.resume();
@@ -165,84 +165,96 @@ function assertWithin(tookMs: number, minMs: number, maxMs: number): void {
 
 const eitherRole = (seed: number) => seed % 2 === 0 ? "leads" : "follows";
 
-/** What each situation shows, and its steps. They return the scene, which is then ended. */
+/** The test name and the steps of each situation. The steps return the scene, which the caller shuts down. */
 export const SITUATIONS = {
-  killed: ["Others take over at once from a process that was killed", async (seed) => {
+  killed: ["A killed process fails over immediately", async (seed) => {
     const scene = await Scene.of(seed, eitherRole(seed));
     scene.leader.kill();
     assertWithin(await scene.takeOver(), 0, QUICK_MS);
     return scene;
   }],
 
-  silent: ["Others take over from a silent machine after a second", async (seed) => {
+  silent: ["An unresponsive host fails over after a second", async (seed) => {
     const scene = await Scene.of(seed, eitherRole(seed));
     scene.cluster.network.partition([scene.leader.host], scene.otherHosts);
     assertWithin(await scene.takeOver(), 750, 1200);
     return scene;
   }],
 
-  rejected: ["A leader behind a firewall says no end after others have gone on", async (seed) => {
-    const scene = await Scene.of(seed, eitherRole(seed));
-    assert.equal(await scene.highWatermark(), 1);
-    scene.cluster.network.firewall(scene.leader.host, scene.otherHosts);
-    assertWithin(await scene.takeOver(), 0, QUICK_MS);
-    const get = await scene.send(`GET ${scene.topic}`), latest = await scene.listOffsets();
-    assert.notEqual(await scene.highWatermark(), 1);
-    await scene.wait(7000);
-    assert.match(get.answer!, /^ERR unavailable/);
-    assert.equal(latest.answer?.errorCode, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
-    return scene;
-  }],
+  rejected: [
+    "A leader behind a firewall reports no stale high watermark after a failover",
+    async (seed) => {
+      const scene = await Scene.of(seed, eitherRole(seed));
+      assert.equal(await scene.highWatermark(), 1);
+      scene.cluster.network.firewall(scene.leader.host, scene.otherHosts);
+      assertWithin(await scene.takeOver(), 0, QUICK_MS);
+      const get = await scene.send(`GET ${scene.topic}`), latest = await scene.listOffsets();
+      assert.notEqual(await scene.highWatermark(), 1);
+      await scene.wait(7000);
+      assert.match(get.response!, /^ERR unavailable/);
+      assert.equal(latest.response?.errorCode, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
+      return scene;
+    },
+  ],
 
-  livingLeader: ["A leader that is taken for dead can't append with one replica", async (seed) => {
-    const scene = await Scene.of(seed, "follows", 5);
-    const { leader, raftLeader } = scene;
-    const near = scene.segment.replicas.find((id) =>
-      id !== leader.nodeId && id !== raftLeader!.nodeId
-    );
-    scene.others = scene.others.filter(({ nodeId }) => nodeId !== near);
-    // Only the fence tells that replica of the seal.
-    scene.isLost = ({ to }) => to === near;
-    scene.cluster.network.firewall(leader.host, scene.otherHosts);
-    assertWithin(await scene.until(() => scene.segment.leader !== leader.nodeId), 0, QUICK_MS);
-    const sent = await scene.send(`PUT ${scene.topic} behind the seal`);
-    await scene.wait(7000);
-    assert.match(sent.answer!, /^ERR/);
-    return scene;
-  }],
+  livingLeader: [
+    "A leader that is considered dead cannot append with one follower",
+    async (seed) => {
+      const scene = await Scene.of(seed, "follows", 5);
+      const { leader, raftLeader } = scene;
+      const near = scene.segment.replicas.find((id) =>
+        id !== leader.nodeId && id !== raftLeader!.nodeId
+      );
+      scene.others = scene.others.filter(({ nodeId }) => nodeId !== near);
+      // That replica learns of the seal only through the fence.
+      scene.isLost = ({ to }) => to === near;
+      scene.cluster.network.firewall(leader.host, scene.otherHosts);
+      assertWithin(await scene.until(() => scene.segment.leader !== leader.nodeId), 0, QUICK_MS);
+      const sent = await scene.send(`PUT ${scene.topic} behind the seal`);
+      await scene.wait(7000);
+      assert.match(sent.response!, /^ERR/);
+      return scene;
+    },
+  ],
 
-  lateResponse: ["The answer to an earlier question doesn't confirm an end", async (seed) => {
-    const scene = await Scene.of(seed, "follows");
-    const { leader: { host, nodeId }, cluster: { network }, otherHosts } = scene;
-    for (const other of otherHosts) network.cut(other, host);
-    const early = await scene.listOffsets();
-    await scene.wait(5);
-    // The answer is on its way, and nothing follows it.
-    scene.isLost = ({ to }) => to === nodeId;
-    network.partition([host], otherHosts);
-    await scene.takeOver();
-    const late = await scene.fetch();
-    await scene.wait(5);
-    network.heal(scene.raftLeader!.host, host);
-    await scene.wait(5);
-    assert.equal(early.answer?.errorCode, ERROR_CODES.NONE);
-    assert.notEqual(late.answer?.status, "end");
-    return scene;
-  }],
+  lateResponse: [
+    "The response to an earlier leadership check does not confirm a high watermark",
+    async (seed) => {
+      const scene = await Scene.of(seed, "follows");
+      const { leader: { host, nodeId }, cluster: { network }, otherHosts } = scene;
+      for (const other of otherHosts) network.cut(other, host);
+      const early = await scene.listOffsets();
+      await scene.wait(5);
+      // The response is in flight, and no message follows it.
+      scene.isLost = ({ to }) => to === nodeId;
+      network.partition([host], otherHosts);
+      await scene.takeOver();
+      const late = await scene.fetch();
+      await scene.wait(5);
+      network.heal(scene.raftLeader!.host, host);
+      await scene.wait(5);
+      assert.equal(early.response?.errorCode, ERROR_CODES.NONE);
+      assert.notEqual(late.response?.status, "end");
+      return scene;
+    },
+  ],
 
-  unanswered: ["Consumers get a message while their question has no answer", async (seed) => {
-    const scene = await Scene.of(seed, "follows");
-    scene.isLost = ({ type }) => type === "ReadRequest";
-    const get = await scene.send(`GET ${scene.topic}`), fetch = await scene.fetch(5000);
-    await scene.wait(30);
-    await scene.send(`PUT ${scene.topic} second`);
-    await scene.wait(QUICK_MS);
-    assert.deepEqual([get.answer, fetch.answer?.values], ["OK second", ["second"]]);
-    return scene;
-  }],
+  unanswered: [
+    "Consumers receive a new message while their leadership check is pending",
+    async (seed) => {
+      const scene = await Scene.of(seed, "follows");
+      scene.isLost = ({ type }) => type === "ReadRequest";
+      const get = await scene.send(`GET ${scene.topic}`), fetch = await scene.fetch(5000);
+      await scene.wait(30);
+      await scene.send(`PUT ${scene.topic} second`);
+      await scene.wait(QUICK_MS);
+      assert.deepEqual([get.response, fetch.response?.values], ["OK second", ["second"]]);
+      return scene;
+    },
+  ],
 
   manyPartitions: [
-    "One question confirms that no partition of a topic has a message",
+    "One leadership check confirms that all partitions of a topic are empty",
     async (seed) => {
       const scene = await Scene.of(seed, "follows");
       const { administer, connect, network } = scene.cluster;
@@ -252,7 +264,8 @@ export const SITUATIONS = {
       scene.isLost = ({ type }) => type === "ReadRequest" && ++questions < 0;
       const ask = await connect(scene.leader.host);
       assert.deepEqual([await ask("GET wide"), questions], ["EMPTY", 1]);
-      // The node hears nothing from Raft. Its calls to the other leaders work, and it still seems to lead one partition.
+      // The node receives no Raft messages. Its RPCs to the other leaders work, and its stale metadata still names it
+      // the leader of one partition.
       const { partitions } = scene.leader.node!.inspect().metadata;
       const own = ["wide", "wide/1", "wide/2"]
         .find((name) => openSegmentOf(partitions.get(name)!).leader === scene.leader.nodeId)!;
@@ -268,21 +281,24 @@ export const SITUATIONS = {
     },
   ],
 
-  notReady: ["A node keeps what it leads while only new connections are refused", async (seed) => {
-    const scene = await Scene.of(seed, eitherRole(seed));
-    const { leader: { host }, cluster: { network }, otherHosts } = scene;
-    const ends = otherHosts.map((other) => network.refuse(other, host));
-    for (const other of otherHosts) network.resetFrom(other, host);
-    await scene.wait(400);
-    ends.forEach((end) => end());
-    await scene.wait(SETTLE_MS);
-    assert.ok(!scene.isTakenOver, "its own connections were open");
-    // Those refusals are over. Resets alone are no sign.
-    for (const other of otherHosts) network.resetBetween(other, host);
-    await scene.wait(SETTLE_MS);
-    assert.ok(!scene.isTakenOver, "it was heard after the refusals");
-    return scene;
-  }],
+  notReady: [
+    "A node keeps its leadership while only new connections to it are refused",
+    async (seed) => {
+      const scene = await Scene.of(seed, eitherRole(seed));
+      const { leader: { host }, cluster: { network }, otherHosts } = scene;
+      const ends = otherHosts.map((other) => network.refuse(other, host));
+      for (const other of otherHosts) network.resetFrom(other, host);
+      await scene.wait(400);
+      ends.forEach((end) => end());
+      await scene.wait(SETTLE_MS);
+      assert.ok(!scene.isTakenOver, "its own connections were open");
+      // Connections are accepted again. Resets alone don't indicate a closed port.
+      for (const other of otherHosts) network.resetBetween(other, host);
+      await scene.wait(SETTLE_MS);
+      assert.ok(!scene.isTakenOver, "it was heard after the refusals");
+      return scene;
+    },
+  ],
 
   oneWitness: ["A firewall between two nodes changes no leader", async (seed) => {
     for (const role of ["leads", "follows"] as const) {
@@ -301,7 +317,7 @@ export const SITUATIONS = {
     assert.fail();
   }],
 
-  manyVoters: ["Five voters elect the next leader in the first attempt", async (seed) => {
+  manyVoters: ["Five voters elect a new leader on the first attempt", async (seed) => {
     const scene = await Scene.of(seed, "leads", 5);
     const { machines, network } = scene.cluster;
     network.options.latencyMsMax = 2;
@@ -316,27 +332,30 @@ export const SITUATIONS = {
     return scene;
   }],
 
-  newTerm: ["A lease ends if a node hears a new leader, but not its entries", async (seed) => {
-    const scene = await Scene.of(seed, "leads");
-    const { leader, topic } = scene;
-    const end = scene.cluster.network.firewall(leader.host, scene.otherHosts);
-    await scene.takeOver();
-    scene.isLost = ({ to, type }) =>
-      to === leader.nodeId && (type === "AppendRequest" || type === "SnapshotChunk");
-    end();
-    await scene.wait(LEASE_MS + 200);
-    const { raft, segments } = leader.node!.inspect();
-    assert.equal(raft.leader, scene.raftLeader!.nodeId);
-    assert.equal(segments.led(topic)?.writer.hasLease, false);
-    return scene;
-  }],
+  newTerm: [
+    "A lease expires if a node has contact with a new Raft leader but receives no entries",
+    async (seed) => {
+      const scene = await Scene.of(seed, "leads");
+      const { leader, topic } = scene;
+      const end = scene.cluster.network.firewall(leader.host, scene.otherHosts);
+      await scene.takeOver();
+      scene.isLost = ({ to, type }) =>
+        to === leader.nodeId && (type === "AppendRequest" || type === "SnapshotChunk");
+      end();
+      await scene.wait(LEASE_MS + 200);
+      const { raft, segments } = leader.node!.inspect();
+      assert.equal(raft.leader, scene.raftLeader!.nodeId);
+      assert.equal(segments.led(topic)?.writer.hasLease, false);
+      return scene;
+    },
+  ],
 
   standstill: [
-    "A process may stand still, but not for long, and not again and again",
+    "Process pauses cause no failover unless they are long or repeated",
     async (seed) => {
       const scene = await Scene.of(seed, "follows");
       for (const ms of [1000, 1200, 2000]) {
-        await scene.standStill(ms);
+        await scene.pauseLeader(ms);
         await scene.wait(SETTLE_MS);
         assert.ok(!scene.isTakenOver, `after ${ms} ms`);
       }
@@ -348,21 +367,24 @@ export const SITUATIONS = {
     },
   ],
 
-  lateElection: ["A node that was just elected asks the machine of a silent one", async (seed) => {
-    const scene = await Scene.of(seed, "leads");
-    scene.isLost = () => true;
-    scene.cluster.clock.after(1000, () => scene.isLost = () => false);
-    // The machine's answer takes a while.
-    scene.cluster.network.options.latencyMsMin = 10;
-    scene.cluster.network.options.latencyMsMax = 10;
-    await scene.standStill(2000);
-    assert.ok(scene.raftLeader !== scene.leader);
-    await scene.wait(SETTLE_MS);
-    assert.ok(!scene.isTakenOver);
-    return scene;
-  }],
+  lateElection: [
+    "A newly elected Raft leader probes the host of an unresponsive node",
+    async (seed) => {
+      const scene = await Scene.of(seed, "leads");
+      scene.isLost = () => true;
+      scene.cluster.clock.after(1000, () => scene.isLost = () => false);
+      // The response to the probe is delayed.
+      scene.cluster.network.options.latencyMsMin = 10;
+      scene.cluster.network.options.latencyMsMax = 10;
+      await scene.pauseLeader(2000);
+      assert.ok(scene.raftLeader !== scene.leader);
+      await scene.wait(SETTLE_MS);
+      assert.ok(!scene.isTakenOver);
+      return scene;
+    },
+  ],
 
-  noNewSegment: ["A process that stands still gets no new segment", async (seed) => {
+  noNewSegment: ["A paused process is assigned no new segment", async (seed) => {
     const scene = await Scene.of(seed, "follows");
     const ask = await scene.cluster.connect(scene.raftLeader!.host);
     scene.leader.pause();
@@ -379,7 +401,7 @@ export const SITUATIONS = {
 /** One of {@link SITUATIONS}. */
 export type SituationName = keyof typeof SITUATIONS;
 
-/** Rejects if the cluster doesn't do what the situation says. */
+/** Runs a situation with one seed. Rejects if the cluster doesn't behave as expected. */
 export async function runSituation(name: SituationName, seed: number): Promise<void> {
   (await SITUATIONS[name][1](seed)).cluster.finish();
 }

@@ -1,5 +1,5 @@
 /**
- * One partition of a Fetch response, as a consumer sees it.
+ * Decodes one partition of a Fetch response, as a consumer does.
  *
  * @module
  */
@@ -21,7 +21,7 @@ export interface FetchOptions {
   readonly maxBytes?: number;
   /** Default: `read_uncommitted`. */
   readonly isReadCommitted?: boolean;
-  /** The leader epoch that the consumer knows. Default: none. */
+  /** The consumer's current leader epoch. Default: none. */
   readonly leaderEpoch?: number;
   /** `client.rack`. Default: none. */
   readonly rack?: string;
@@ -31,11 +31,11 @@ export interface FetchOptions {
 export interface Fetched extends FetchedPartition {
   /**
    * - `records`: the response has batches.
-   * - `end`: it has none, and says that the partition ends at the fetch offset.
-   * - `pending`: it has none, and doesn't say that. The consumer fetches again.
+   * - `end`: it has none, and reports that the partition ends at the fetch offset.
+   * - `pending`: it has none, and doesn't report that. The consumer fetches again.
    */
   readonly status: "records" | "end" | "pending" | ErrorName;
-  /** The records from the fetch offset on, without aborted ones and markers. */
+  /** The records at or after the fetch offset, excluding aborted records and transaction markers. */
   readonly messages: readonly (readonly [offset: number, value: string])[];
   /** The values of `messages`. */
   readonly values: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * Reads everything at the end of a simulation: by offset through every node, and with the shared cursor to the end of
- * each topic. Also checks that new entries wake clients that wait.
+ * Reads all data at the end of a simulation: by offset through every node, and with the shared cursor to the end of
+ * each topic. Also checks that new messages wake long polls.
  *
  * @module
  */
@@ -16,16 +16,16 @@ import type { Transcript } from "./transcript.ts";
 import type { Workload } from "./workload.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
-/** How long a client waits for an entry that is appended meanwhile, in simulated time. */
+/** Timeout of a long poll for a new message, in simulated time. */
 const WAKE_MS = 5000;
-/** A fetch that takes so long has reached its timeout, also at a node with a fast clock. */
+/** A fetch that takes this long has timed out, even on a node with a fast clock. */
 const TIMED_OUT_MS = 0.9 * WAKE_MS;
 const APPEND_RETRY_MS = 100;
-/** `GET`s in flight, and how often so many are sent to one node before the next node is asked. */
+/** Number of `GET` requests in flight, and number of such bursts per node. */
 const DRAIN_DEPTH = 32;
 const DRAIN_ROUNDS = 8;
 
-/** What the final readers use. */
+/** Dependencies of {@link FinalReaders}. */
 export interface FinalReadersParts {
   clock: SimClock;
   network: SimNetwork;
@@ -34,12 +34,12 @@ export interface FinalReadersParts {
   knownHighWatermarks: KnownHighWatermarks;
   machines: readonly Machine[];
   workload: Workload;
-  bornAt: (host: string, topic: string) => number;
+  topicEpochAt: (host: string, topic: string) => number;
   isUp: (host: string) => boolean;
   onFailure: (message: string) => void;
 }
 
-/** Used once per simulation, after the faults have ended and all other clients have stopped. */
+/** Performs the final reads. The simulation calls it after the faults end and all other clients stop. */
 export class FinalReaders {
   readonly #parts: FinalReadersParts;
   readonly #reader: OffsetReader;
@@ -49,7 +49,7 @@ export class FinalReaders {
     this.#reader = new OffsetReader({ ...parts, isReading: () => true }, parts.workload);
   }
 
-  /** Reads all topics through each node, and checks that a new entry wakes a client that waits at any node. */
+  /** Reads all topics through each node, and checks that a new message wakes a long poll on every node. */
   async wakeAll(): Promise<void> {
     const reader = this.#reader;
     for (const topic of this.#parts.shape.topics) {
@@ -67,7 +67,7 @@ export class FinalReaders {
     }
   }
 
-  /** Waits at the end of a topic. A fetch also returns without an entry when the leader changes. */
+  /** Long-polls at the end of a topic. A fetch also returns empty when the leader changes. */
   async #awaitEntry(
     { host }: Machine,
     { offset, topic }: { topic: string; offset: number },
@@ -86,7 +86,7 @@ export class FinalReaders {
   }
 
   /**
-   * Appends one entry. It retries, since a node whose disk was full notices new room only when it refuses an append.
+   * Appends one message. Retries, because a node whose disk was full detects free space only when it rejects an append.
    */
   async #append(topic: string): Promise<void> {
     for (;;) {
@@ -110,7 +110,7 @@ export class FinalReaders {
     return await reader.offsets(client, topic);
   }
 
-  /** Reads all entries of a topic by offset, through one node. */
+  /** Reads all messages of a topic by offset, through one node. */
   async #readThrough(
     reader: OffsetReader,
     { topic, machine }: { topic: string; machine: Machine },
@@ -121,7 +121,7 @@ export class FinalReaders {
       const fetched = await reader.fetch(client, { topic, reader: "waker", offset, options: {} });
       const status = fetched?.status, isOutOfRange = status === "OFFSET_OUT_OF_RANGE";
       if (status !== "records") await sleep(this.#parts.clock, 20);
-      // Entries that retention doesn't cover can be trimmed at any time.
+      // Messages outside the retention limits can be deleted at any time.
       const isTrimmed = isOutOfRange && offset < this.#parts.knownHighWatermarks.firstOf(topic);
       if (fetched === null || isTrimmed) return await this.#readThrough(reader, { topic, machine });
       if (status === "end" || isOutOfRange) {
@@ -131,7 +131,7 @@ export class FinalReaders {
     }
   }
 
-  /** Consumes the rest of each topic, through each node in turn. */
+  /** Consumes the remainder of each topic, round-robin across the nodes. */
   async drain(): Promise<void> {
     for (const topic of this.#parts.shape.topics) {
       for (let n = 0, empty = 0; empty < this.#parts.machines.length; n++) {
@@ -149,7 +149,7 @@ export class FinalReaders {
           client.close();
           if (outcome === "empty") empty++;
           else empty = 0;
-          // Avoids a flood of errors while a node can't answer.
+          // Avoids a flood of errors while a node is unavailable.
           if (outcome !== "empty" && outcome !== "ok") await sleep(this.#parts.clock, 20);
         } catch {
           await sleep(this.#parts.clock, 20);

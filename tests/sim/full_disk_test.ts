@@ -10,7 +10,7 @@ import {
 import { framesIn } from "./rpc_tap.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
-/** So long that a few messages fill the disk. */
+/** Large enough that a few messages fill the disk. */
 const MESSAGE = "x".repeat(1000);
 
 for (const end of ["kill", "crash"] as const) {
@@ -19,7 +19,7 @@ for (const end of ["kill", "crash"] as const) {
     assert.equal(await ask("REGISTER t"), "OK");
     const third = machines[2]!;
     const open = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments.at(-1)!;
-    /** Fills so many segments, and retries each message for some time. */
+    /** Fills the given number of segments, and retries each message for some time. */
     const put = async (segments: number) => {
       for (let i = 0; i < segments * ENTRIES_PER_SEGMENT; i++) {
         const deadlineMs = clock.nowMs() + STEP_MS_MAX;
@@ -35,7 +35,7 @@ for (const end of ["kill", "crash"] as const) {
     third.start();
     await clock.runFor(3000);
     await put(9);
-    // The node leads again after there is room.
+    // The node becomes a leader again once it has free space.
     third.drive.capacityBytes = Infinity;
     await clock.runFor(5000);
     for (let i = 0; i < 9 && open().leader !== 3; i++) await put(1);
@@ -45,11 +45,11 @@ for (const end of ["kill", "crash"] as const) {
   });
 }
 
-Deno.test("A node with a full disk gets no segment to lead until there is room again", async () => {
+Deno.test("A node with a full disk leads no new segment until it has free space", async () => {
   const { ask, clock, machines } = await startedCluster("full while it runs");
   assert.equal(await ask("REGISTER t"), "OK");
   const segments = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments;
-  /** Appends messages. Returns how often clients had to wait for another leader. */
+  /** Appends messages. Returns how often clients had to wait for a new leader. */
   const put = async (count: number) => {
     let outages = 0;
     let isOut = false;
@@ -86,12 +86,12 @@ async function idleTopic({ nodes }: { nodes: number }) {
   third.drive.capacityBytes = 0;
   third.start();
   await clock.runFor(STEP_MS_MAX);
-  /** Those that were sealed without entries are missing in metadata. */
+  /** The last segment number. Segments that were sealed empty are not in metadata. */
   const lastNumber = () => segments().at(-1)!.number;
   return { ...cluster, lastNumber, segments, third };
 }
 
-Deno.test("An idle topic is not sealed again and again while one of its replicas has a full disk", async () => {
+Deno.test("An idle topic is not sealed repeatedly while one of its replicas has a full disk", async () => {
   const { clock, lastNumber, machines, third } = await idleTopic({ nodes: 3 });
   assert.ok(lastNumber() <= 2, `${lastNumber()} segments`);
   third.drive.capacityBytes = Infinity;
@@ -108,7 +108,7 @@ Deno.test("An idle topic moves away from a node with a full disk if there is ano
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("When all disks are full, producers get an error, consumers go on, and a trim makes room", async () => {
+Deno.test("When all disks are full, producers get an error, consumers continue, and a trim frees space", async () => {
   const { administer, clock, connect, machines, network, shape, start } = directedCluster(
     "all full",
   );
@@ -124,26 +124,24 @@ Deno.test("When all disks are full, producers get an error, consumers go on, and
   for (const { drive } of machines) {
     drive.capacityBytes = drive.usedBytes + (200 + 50 * machines.length) * KIB;
   }
-  /** Repeats a request until the response is as expected. */
+  /** Retries a request until it gets the expected response. */
   const retry = async (request: string, expected: RegExp) => {
     const endMs = clock.nowMs() + STEP_MS_MAX;
-    for (let answer; !expected.test(answer = await ask(request));) {
-      assert.ok(clock.nowMs() < endMs, answer);
+    for (let response; !expected.test(response = await ask(request));) {
+      assert.ok(clock.nowMs() < endMs, response);
       await clock.runFor(100);
     }
   };
   const taken: string[] = [];
-  /**
-   * Returns the last response. The first ones may time out, since the nodes don't know yet that all disks are full.
-   */
+  /** Returns the last response. Earlier requests may time out until the nodes detect that all disks are full. */
   const putMany = async (round: number) => {
     const client = await clock.settle(SimClient.connect({ clock, network }, "many", "n1"));
     let last = "";
     const puts = Array.from({ length: 40 }, async (_, i) => {
       const message = `${round}.${i} ${MESSAGE}`;
-      const answer = await client.ask((out) => out.addCommand(`PUT t ${message}`));
-      if (answer === "OK") taken.push(message);
-      last = answer;
+      const response = await client.ask((out) => out.addCommand(`PUT t ${message}`));
+      if (response === "OK") taken.push(message);
+      last = response;
     });
     await clock.settle(Promise.allSettled(puts), { maxMs: 60_000 });
     client.close();
@@ -155,7 +153,7 @@ Deno.test("When all disks are full, producers get an error, consumers go on, and
   const segments = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments;
   const lastNumber = () => segments().at(-1)!.number;
   assert.ok(lastNumber() < 20, `${lastNumber()} segments`);
-  // Each node that leads learns once that all disks are full. Then the leader doesn't change any more.
+  // Each leader detects once that all disks are full. After that, leadership is stable.
   for (let round = 100; round < 130; round++) {
     await clock.runFor(1000);
     await putMany(round);
@@ -176,7 +174,7 @@ Deno.test("When all disks are full, producers get an error, consumers go on, and
     kept.push(...values);
   }
   assert.deepEqual(taken.filter((message) => !kept.includes(message)), []);
-  // A move of the shared cursor may need a new leader first.
+  // Advancing the shared cursor may require a new leader first.
   await retry("GET t", /^OK /);
   for (let i = 0; i < 100; i++) assert.match(await ask("GET t"), /^OK /);
 
@@ -187,19 +185,19 @@ Deno.test("When all disks are full, producers get an error, consumers go on, and
 
 const MESSAGES = Array.from({ length: 20 }, (_, i) => `${i}`.padEnd(50_000));
 const WATCHED_MS = 10_000;
-/** How much may be sent in that time to a node with a full disk: only a retry now and then. */
+/** Maximum traffic to a node with a full disk in that time. It allows only occasional retries. */
 const SENT_BYTES_MAX = 2_000_000;
-/** How soon it must have everything after there is room. */
+/** The node must catch up within this time after space is freed. */
 const CATCH_UP_MS_MAX = 10_000;
 
-/** `method` is the message that brings the records. Sealed segments arrive in replies. */
+/** `method` is the RPC that carries the records. Sealed segments arrive in responses. */
 const CASES = [
   { what: "an open segment", entriesPerSegment: 1000, method: "replicate" },
   { what: "sealed segments", entriesPerSegment: 4, method: null },
 ];
 
 for (const { what, entriesPerSegment, method } of CASES) {
-  Deno.test(`A node with a full disk is sent little of ${what}, and gets all of it after there is room`, async () => {
+  Deno.test(`A node with a full disk is sent little of ${what}, and catches up after space is freed`, async () => {
     let sentBytes = 0;
     const { clock, connect, machines, shape, start } = directedCluster("full follower", {
       onBytes: (_machine, remote, bytes) => {

@@ -1,9 +1,9 @@
 /**
- * A cluster with gaps among its messages, and with the ends of transactions: offsets that have no message. The test
- * appends them itself, so that they come in any order. All kinds of clients must pass them. Most partitions begin at a
- * large offset, and some gaps have billions of offsets.
+ * Tests offsets without a message: gap records and transaction markers. The test appends them directly, so that they
+ * occur in any order. Every kind of client must skip them. Most partitions start at a large offset, and some gaps span
+ * billions of offsets.
  *
- * `gaps.ts FROM COUNT` runs seeds.
+ * `gaps.ts FROM COUNT` runs a range of seeds.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import { readPage } from "./http_client.ts";
 import type { Fetched } from "./fetched.ts";
 
 const STEPS = 30;
-/** In a batch's attributes. */
+/** Position of the control flag in a record batch's attributes. */
 const CONTROL_AT = 22;
 const CONTROL_BIT = 32;
 const WAIT_MS = 10_000;
@@ -32,7 +32,7 @@ const DECODER = new TextDecoder();
 /** Offset and value of each message. */
 type Messages = [offset: number, value: string][];
 
-/** Appends messages and gaps, and restarts nodes. Then it reads everything in each way. */
+/** Appends messages and gaps, and restarts nodes. Then reads all data with each kind of client. */
 export async function runWithGaps(seed: number): Promise<void> {
   const random = new SeededRandom(`gaps ${seed}`);
   const cluster = directedCluster(`gaps ${seed}`);
@@ -50,7 +50,7 @@ class GapRun {
   readonly #cluster: DirectedCluster;
   readonly #random: SeededRandom;
   readonly #messages: Messages = [];
-  /** Offsets of the ends of transactions. */
+  /** Offsets of the transaction markers. */
   readonly #markers = new Set<number>();
 
   readonly #firstOffset: number;
@@ -64,7 +64,7 @@ class GapRun {
   async write(): Promise<void> {
     const random = this.#random;
     const { clock } = this.#cluster;
-    // Only compaction and imports make large gaps.
+    // Only compaction and imports create large gaps.
     const firstOffset = this.#firstOffset;
     const offsets = random.chance(0.5) ? [firstOffset, firstOffset + random.pick(LARGE_GAPS)] : [];
     await importTopic(this.#cluster, { firstOffset, offsets });
@@ -74,7 +74,7 @@ class GapRun {
       else if (random.chance(0.1)) await this.#restart();
       else await this.#append(1 + random.below(4));
     }
-    // A client that waits before a gap gets the message behind it.
+    // A client that waits before a gap receives the message after it.
     const waiting = this.#awaitMessage(this.#messages.at(-1)![0] + 1);
     while (!await this.#appendBlank());
     await clock.runFor(100);
@@ -159,7 +159,7 @@ class GapRun {
     for (const [at, value] of values.entries()) this.#messages.push([offset + at, value]);
   }
 
-  /** Returns false if no node leads the partition just now. */
+  /** Appends a gap record. Returns false if the partition currently has no leader. */
   async #appendBlank(): Promise<boolean> {
     const { clock, machines } = this.#cluster;
     const { baseOffset, leader, number } = this.#segment();
@@ -174,7 +174,7 @@ class GapRun {
     if (isMarker) records.addBatch(batch, { messages: 1, timestampMs, isBlank: true });
     else addGap(records, { gap: 1 + this.#random.below(9), timestampMs });
     const appended = Promise.withResolvers<number>();
-    led.writer.appendWhole(appended, records);
+    led.writer.appendAtomically(appended, records);
     const offset = baseOffset + await clock.settle(appended.promise);
     if (isMarker) this.#markers.add(offset);
     return true;

@@ -1,5 +1,5 @@
 import { runWithGaps } from "./gaps.ts";
 
 for (let seed = 1; seed <= 5; seed++) {
-  Deno.test(`All clients pass offsets without a message, seed ${seed}`, () => runWithGaps(seed));
+  Deno.test(`All clients skip offsets without a message, seed ${seed}`, () => runWithGaps(seed));
 }

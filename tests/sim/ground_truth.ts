@@ -1,10 +1,9 @@
 /**
- * The true history of all topics, from the nodes' trace events: each command of the metadata log once, in order, and
- * every record that any writer appended. What clients were told is compared with it, even after entries were trimmed
- * and topics deleted.
+ * The actual history of all topics, built from the nodes' trace events: each command of the metadata log once and in
+ * order, and every record that any leader appended. Client responses are checked against it, even after messages are
+ * trimmed and topics are deleted.
  *
- * A topic name has a new _life_ each time that the topic is deleted and created again. The number of its first segment
- * identifies a life.
+ * A topic name starts a new _life_ each time the topic is recreated. The topic epoch identifies a life.
  *
  * @module
  */
@@ -24,34 +23,34 @@ import { recordOfEntry, type TraceEvent } from "../../server/replication/segment
 export interface SegmentHistory {
   readonly topic: string;
   readonly number: number;
-  /** The number of the first segment of the life that it belongs to. */
-  readonly born: number;
+  /** The topic epoch of the segment's topic. */
+  readonly firstSegment: number;
   readonly baseOffset: number;
-  /** What its writer appended, by position. Entries are positive numbers, moves of cursors are not. */
+  /** The records that its leader appended, by position. Messages are positive numbers; cursor records are not. */
   readonly records: number[];
-  /** How many records are committed, and how many of them are entries. */
+  /** Number of committed records, and number of messages among them. */
   readonly committed: { length: number; entries: number };
-  /** The number of entries. `null` while the segment is open. */
+  /** The number of messages. `null` while the segment is open. */
   count: number | null;
-  /** When it was sealed, by the clock of the node that sealed it. 0 while it is open. */
+  /** The seal time, by the clock of the node that sealed the segment. 0 while it is open. */
   sealedMs: number;
-  /** Whether its seal says that acknowledged entries may be missing. */
+  /** Whether the seal reports possible data loss. */
   mayHaveLost: boolean;
 }
 
-/** Where an entry was appended: it is entry `index` of the segment. */
-export interface Place {
+/** The location of an appended message: a segment, and the message's index in it. */
+export interface MessageLocation {
   readonly segment: SegmentHistory;
   readonly index: number;
 }
 
-/** A topic from its registration to its deletion. */
-export interface Life {
+/** A topic from its creation to its deletion. */
+export interface TopicLife {
   readonly topic: string;
-  readonly born: number;
+  readonly firstSegment: number;
   /** Ordered by number. */
   readonly segments: SegmentHistory[];
-  /** Whether this life has not been deleted. */
+  /** True until the topic is deleted. */
   isCurrent: boolean;
 }
 
@@ -62,7 +61,7 @@ export interface TrimmedSegments {
   readonly removed: readonly SegmentHistory[];
 }
 
-/** Callbacks, called when something happens. */
+/** Callbacks of {@link GroundTruth}. */
 export interface GroundTruthOptions {
   onTrim: (trim: TrimmedSegments) => void;
   /** Called once with each command that has changed metadata, after it was applied. */
@@ -70,14 +69,14 @@ export interface GroundTruthOptions {
   onFailure: (message: string) => void;
 }
 
-/** One per simulation. */
+/** Owns the actual history of one simulation. It receives the trace events of all nodes. */
 export class GroundTruth {
   /** The metadata after the last command that any node has applied. */
   readonly state = new MetadataState();
-  readonly #lives = new Map<string, Life[]>();
+  readonly #lives = new Map<string, TopicLife[]>();
   readonly #segments = new Map<string, SegmentHistory>();
   readonly #options: GroundTruthOptions;
-  /** The number of each topic's first segment. ⛔ It never decreases. */
+  /** The number of each topic's oldest retained segment. ⛔ It never decreases. */
   readonly #firstLeft = new Map<string, number>();
   #index = 0;
   #trimmed = 0;
@@ -88,22 +87,22 @@ export class GroundTruth {
     this.#options = options;
   }
 
-  /** How many segments were trimmed. */
+  /** Number of trimmed segments. */
   get trimmed(): number {
     return this.#trimmed;
   }
 
-  /** How often a new log has replaced segments. */
+  /** Number of times that compaction has replaced segments. */
   get swaps(): number {
     return this.#swaps;
   }
 
-  /** How many topics were deleted. */
+  /** Number of deleted topics. */
   get deleted(): number {
     return this.#deleted;
   }
 
-  /** Takes a trace event of a node. */
+  /** Handles a node's trace event. */
   onEvent(event: TraceEvent): void {
     switch (event.kind) {
       case "learn":
@@ -117,17 +116,17 @@ export class GroundTruth {
     }
   }
 
-  /** All lives of a topic, the oldest first. */
-  livesOf(topic: string): readonly Life[] {
+  /** Returns all lives of a topic, oldest first. */
+  livesOf(topic: string): readonly TopicLife[] {
     return this.#lives.get(topic) ?? [];
   }
 
   /** The current life of a topic, if the topic exists. */
-  currentOf(topic: string): Life | undefined {
+  currentOf(topic: string): TopicLife | undefined {
     return this.livesOf(topic).findLast((life) => life.isCurrent);
   }
 
-  /** The offset after the last committed entry of a topic. */
+  /** Returns the high watermark of a topic. */
   highWatermarkOf(topic: string): number {
     const open = this.currentOf(topic)?.segments.at(-1);
     return open ? open.baseOffset + open.committed.entries : 0;
@@ -138,9 +137,9 @@ export class GroundTruth {
     return this.#segments.get(`${topic}/${number}`);
   }
 
-  /** Where each entry was appended, in any life of the topic. */
-  placesOf(topic: string): Map<number, Place> {
-    const places = new Map<number, Place>();
+  /** Returns the location of each appended message, in any life of the topic. */
+  placesOf(topic: string): Map<number, MessageLocation> {
+    const places = new Map<number, MessageLocation>();
     for (const { segments } of this.livesOf(topic)) {
       for (const segment of segments) {
         let index = 0;
@@ -173,32 +172,32 @@ export class GroundTruth {
     this.#lives.set(name, lives);
     const topic = this.state.partitions.get(name);
     const current = lives.findLast(({ isCurrent }) => isCurrent);
-    if (current && current.born !== topic?.topicEpoch) {
+    if (current && current.firstSegment !== topic?.topicEpoch) {
       current.isCurrent = false;
       this.#deleted++;
     }
     if (topic === undefined) return;
     let life = this.currentOf(name);
     if (life === undefined) {
-      life = { topic: name, born: topic.topicEpoch, segments: [], isCurrent: true };
+      life = { topic: name, firstSegment: topic.topicEpoch, segments: [], isCurrent: true };
       lives.push(life);
     }
     // Only the last two segments can have changed.
     for (const info of topic.segments.slice(-2)) if (!isFolded(info)) this.#lookAt(life, info);
-    // The last sealed one is missing in metadata if it was sealed without entries.
+    // The last sealed segment is not in metadata if it was sealed empty.
     const sealed = life.segments.at(-2);
     if (sealed) sealed.count ??= 0;
     this.#lookAtFirst(topic);
   }
 
-  #lookAt(life: Life, info: SegmentInfo): void {
+  #lookAt(life: TopicLife, info: SegmentInfo): void {
     const key = `${life.topic}/${info.number}`;
     let segment = this.#segments.get(key);
     if (segment === undefined) {
       segment = {
         topic: life.topic,
         number: info.number,
-        born: life.born,
+        firstSegment: life.firstSegment,
         baseOffset: info.baseOffset,
         records: [],
         committed: { length: 0, entries: 0 },
@@ -225,7 +224,7 @@ export class GroundTruth {
     }
     const from = Math.max(before, topic.topicEpoch);
     if (first <= from) return;
-    // Segments without entries are dropped at any time.
+    // Empty segments can be dropped at any time.
     const removed = this.currentOf(topic.name)!.segments.slice(
       from - topic.topicEpoch,
       first - topic.topicEpoch,
@@ -243,20 +242,20 @@ export class GroundTruth {
       );
     }
     const { records } = segment;
-    // The only replica's writer resumes after a restart, where its log ends on disk.
+    // With a single replica, the leader resumes after a restart at the end of its log on disk.
     if (event.position < records.length) records.length = event.position;
     for (const record of event.records) records.push(record);
   }
 
   /**
-   * After a failed write, the log on disk can be shorter than what was appended. Its length is known when it is
+   * After a failed write, the log on disk can be shorter than what was appended. Its length is known once it is
    * reopened.
    */
   #openWriter(event: TraceEvent & { kind: "openWriter" }): void {
     const segment = this.segment(event.partition, event.segment);
     if (segment === undefined) return;
     if (event.length < segment.records.length) segment.records.length = event.length;
-    // The only replica has committed everything that it holds.
+    // With a single replica, all records in the log are committed.
     this.#commit(event);
   }
 
@@ -270,13 +269,13 @@ export class GroundTruth {
   }
 }
 
-/** The number that represents an entry in a {@link SegmentHistory}. */
+/** Returns the number that represents a message in a {@link SegmentHistory}. */
 export function recordOf(value: string): number {
   const bytes = new TextEncoder().encode(value);
   return recordOfEntry(bytes, 0, bytes.length);
 }
 
-/** The offset of an entry in its topic. */
-export function offsetOf({ segment, index }: Place): number {
+/** Returns the offset of a message in its topic. */
+export function offsetOf({ segment, index }: MessageLocation): number {
   return segment.baseOffset + index;
 }

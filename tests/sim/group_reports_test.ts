@@ -4,7 +4,7 @@ import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
-/** How consumers write an assignment: the partition 1 of `t`. */
+/** An assignment of partition 1 of `t`, in the consumer protocol's encoding. */
 const ASSIGNMENT = Uint8Array.of(
   0,
   0,
@@ -29,7 +29,7 @@ const ASSIGNMENT = Uint8Array.of(
   0,
 );
 
-Deno.test("Any node reports groups, and moves and deletes those without members", async () => {
+Deno.test("Any node describes groups, and resets and deletes empty groups", async () => {
   const { administer, ask, clock, connectKafka, finish, machines, network } = await startedCluster(
     "groups",
   );

@@ -1,6 +1,6 @@
 /**
- * Restores from a bucket that somebody has changed on purpose, so all digests and CRCs are valid. Each restore either works, or
- * ends with an error that says what is wrong.
+ * Restores from a bucket that an attacker has modified, so all digests and CRCs are valid. Each restore must either
+ * succeed or fail with a descriptive error.
  *
  * @module
  */
@@ -31,10 +31,10 @@ import { setUp } from "./queues/directed.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const EVERY_MS = 200;
-/** Changed objects in the random test. */
+/** Number of modified objects in the random test. */
 const ROUNDS = 300 * testEffort();
 
-/** One node with the topic `t`, whose segments have four messages. */
+/** Starts one node with the topic `t`, with four messages per segment. */
 async function backedUp(seed: string) {
   const cluster = await setUp(seed, "", {
     nodes: 1,
@@ -65,7 +65,7 @@ async function backedUp(seed: string) {
   };
 }
 
-Deno.test("A restore refuses a restore point with impossible names or numbers, and says why", async () => {
+Deno.test("A restore rejects a restore point with invalid names or numbers, and reports why", async () => {
   const { clock, finish, named, nextRestorePoint, put, replace, restoreAt, source, stop } =
     await backedUp("names");
   await put(6);
@@ -102,13 +102,13 @@ Deno.test("A restore refuses a restore point with impossible names or numbers, a
   finish();
 });
 
-Deno.test("A snapshot without an open segment is malformed, and breaks no invariant of its reader", () => {
+Deno.test("A snapshot without an open segment is rejected as malformed, without an assertion failure", () => {
   const state = stateAfter([registration(1), creation([1])]);
   Object.assign(state.partitions.get("t")!.segments[0]!, { count: 0, length: 0, bytes: 0 });
   assert.throws(() => decodeSnapshot(encodeSnapshot(state)), MalformedError);
 });
 
-Deno.test("Random changes with valid checksums end a restore with a clear error, and stop no node", async () => {
+Deno.test("Random modifications with valid checksums fail a restore with a clear error, and crash no node", async () => {
   const cluster = await backedUp("random");
   const { bucket, call, clock, finish, named, nextRestorePoint, put, replace, restoreAt, source } =
     cluster;
@@ -124,7 +124,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
   );
   await nextRestorePoint();
   cluster.stop();
-  // A restore is a process of its own, so its failed assertions are no failures of the cluster.
+  // A restore runs in its own process, so its assertion failures don't affect the cluster.
   finish();
   const moment = named("/restore-points/").at(-1)!, folder = moment.split("/")[0]!;
   const random = new SeededRandom("changes"), outcomes = new Set<string>();
@@ -139,7 +139,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
       renewDigest(bytes);
     }
     replace(name, bytes);
-    // As a node's sweep reads it. There a failed assertion stops the node, also if it is caught.
+    // Reads it as a node's sweep does. There an assertion failure stops the node, even if it is caught.
     const broken: Error[] = [], unsubscribe = onBrokenInvariant((error) => broken.push(error));
     const read = readRestorePoint(source, moment).then((moment) =>
       readStateBefore(source, { folder, restorePoint: moment })
@@ -162,12 +162,12 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
   assert.equal(outcomes.size, 2);
 });
 
-Deno.test("The newest complete restore point is offered for one that lacks an object", async () => {
+Deno.test("The latest complete restore point is suggested if the requested one lacks an object", async () => {
   const { bucket, clock, finish, named, nextRestorePoint, open, put, restoreAt, stop } =
     await backedUp(
       "offer",
     );
-  /** For each message, the objects that it has added, and the last restore point before it. */
+  /** For each message, the objects that it added, and the last restore point before it. */
   const steps: { added: string[]; beforeMs: number }[] = [];
   await nextRestorePoint();
   for (let count = 0; count < 11; count++) {
@@ -184,7 +184,7 @@ Deno.test("The newest complete restore point is offered for one that lacks an ob
     clock.settle(lastCompleteBefore(backup, { timeMs, lostObjects }));
   assert.equal(await offer(), null);
   for (const first of [10, 9, 5, 1]) {
-    // A copy of the bucket that lags has the restore points, and not yet their records.
+    // A lagging replica of the bucket has the restore points, but not yet their records.
     const lacking = steps.slice(first).flatMap(({ added }) => added).filter((name) =>
       /\/(tail|segments)\//.test(name)
     );

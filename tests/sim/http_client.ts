@@ -1,10 +1,10 @@
 /**
- * An HTTP client of the simulated cluster.
+ * An HTTP client for the simulated cluster.
  *
  * @module
  */
 
-// Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
+// Preloaded, because nodes import this on their first HTTP request, and simulated time would advance during the load.
 import "../../server/protocols/http/http_server.ts";
 import { concatBytes, type Connection } from "../../world/mod.ts";
 import type { DirectedCluster } from "./directed_cluster.ts";
@@ -27,7 +27,7 @@ export function connectTo({ network }: Cluster, host: string): Promise<Connectio
   return network.host("client").connect({ host, port: CLIENT_PORT }, { timeoutMs: 1000 });
 }
 
-/** Returns the bytes of a request. */
+/** Encodes a request. */
 export function encodeHttpRequest({ body, headers, line }: HttpRequest): Uint8Array {
   const encoder = new TextEncoder();
   const isJson = body !== undefined && typeof body !== "string" && !(body instanceof Uint8Array);
@@ -57,7 +57,7 @@ export async function sendHttp(
   let text = "";
   for (let count; (count = await connection.read(into)) !== null;) {
     text += decoder.decode(into.subarray(0, count), { stream: true });
-    if (text.includes("text/event-stream\r\n")) break; // it has no end
+    if (text.includes("text/event-stream\r\n")) break; // an event stream never ends
   }
   connection.close();
   const [head = "", body = ""] = text.split("\r\n\r\n");
@@ -65,7 +65,7 @@ export async function sendHttp(
   return { status: Number(head.split(" ")[1]), json, head };
 }
 
-/** Reads up to `count` committed messages of a partition, from `offset` on. `null`: the response is an error. */
+/** Reads up to `count` committed messages of a partition, starting at `offset`. Returns `null` on an error. */
 export async function readPage(
   cluster: Cluster,
   { count, offset, partition }: { partition: string; offset: number; count: number },

@@ -1,6 +1,6 @@
 /**
- * A Kafka client of the simulated cluster. `ask()` sends any request. The other calls are for one partition, which they
- * name as the server does: `t`, `t/1`. All reject if the connection ends.
+ * A Kafka client for the simulated cluster. `ask()` sends any request. The other methods address one partition by its
+ * internal name, such as `t` or `t/1`. All methods reject if the connection closes.
  *
  * @module
  */
@@ -18,13 +18,13 @@ import { parsePartitionName } from "../../server/metadata/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 1000;
-/** A client that waits longer for a response closes its connection. */
+/** The client closes its connection if a response takes longer than this. */
 const RESPONSE_TIMEOUT_MS = 12_000;
-/** In place of a timestamp in ListOffsets. */
+/** Special timestamps for ListOffsets. */
 const LATEST = -1;
 const EARLIEST = -2;
 
-/** What Metadata says about a partition. */
+/** The topic id and leader epoch of a partition in a Metadata response. */
 export interface PartitionEpoch {
   readonly topicId: string;
   readonly leaderEpoch: number;
@@ -43,9 +43,9 @@ export interface OffsetToCommit {
   readonly metadata?: string;
 }
 
-/** One connection, which ends if a response takes too long. */
+/** One client connection. It closes when a request times out. */
 export class SimKafkaClient {
-  /** The host name of the node that it is connected to. */
+  /** The host name of the connected node. */
   readonly host: string;
   readonly #connection: KafkaConnection;
   readonly #clock: SimClock;
@@ -127,7 +127,7 @@ export class SimKafkaClient {
     return [offsets[0]!, offsets[1]!];
   }
 
-  /** Asks for Metadata. `null`: the node doesn't know the partition. */
+  /** Sends a Metadata request. Returns `null` if the partition is unknown to the node. */
   async epochOf(partition: string): Promise<PartitionEpoch | null> {
     const { index, topic: name } = parsePartitionName(partition);
     const request = { topics: [{ name }], allowAutoTopicCreation: false };
@@ -136,9 +136,9 @@ export class SimKafkaClient {
     return found ? { topicId, leaderEpoch: found.leaderEpoch } : null;
   }
 
-  /** Commits an offset of a group without members. Any node takes that. */
+  /** Commits an offset for an empty group. Any node accepts such a commit. */
   async commit(groupId: string, commit: OffsetToCommit): Promise<ErrorName> {
-    // The first FindCoordinator of a cluster creates the topic of offsets.
+    // A cluster's first FindCoordinator request creates the offsets topic.
     await this.ask("FindCoordinator", 2, { key: groupId });
     const { index: partitionIndex, topic: name } = parsePartitionName(commit.partition);
     const { metadata: committedMetadata = "", offset: committedOffset } = commit;

@@ -10,7 +10,7 @@ const TAKEN_OVER_AFTER_MS = 5000;
 /** Longer than `repairAfterMs`. */
 const LOST_AFTER_MS = 90_000;
 
-/** What cuts node 3 off from the others. Clients still reach it. */
+/** Faults that isolate node 3 from the other nodes. Clients can still reach it. */
 const FAULTS: Readonly<Record<string, (cluster: DirectedCluster) => void>> = {
   "disk has failed": ({ machines }) => {
     machines[2]!.isDiskFaulty = true;
@@ -22,7 +22,7 @@ const FAULTS: Readonly<Record<string, (cluster: DirectedCluster) => void>> = {
 };
 
 for (const [fault, cutOff] of Object.entries(FAULTS)) {
-  Deno.test(`A node whose ${fault} sends Kafka clients to the others`, async () => {
+  Deno.test(`A node whose ${fault} redirects Kafka clients to the other nodes`, async () => {
     const cluster = directedCluster(`Kafka clients of a node that is cut off: ${fault}`);
     const { clock, machines, network } = cluster;
     await cluster.start();
@@ -40,10 +40,10 @@ for (const [fault, cutOff] of Object.entries(FAULTS)) {
       return await connecting;
     };
     const nodesAt = async (client: SimKafkaClient) => {
-      const answer = client.ask("Metadata", 12, { topics: null })
+      const response = client.ask("Metadata", 12, { topics: null })
         .then(({ brokers }) => brokers.map(({ nodeId }) => nodeId).sort(), () => "closed");
       await clock.runFor(100);
-      return await answer;
+      return await response;
     };
     const client = await connect();
     assert.deepEqual(await nodesAt(client), [1, 2, 3]);
@@ -52,7 +52,7 @@ for (const [fault, cutOff] of Object.entries(FAULTS)) {
     await clock.runFor(TAKEN_OVER_AFTER_MS);
     await written;
     assert.notEqual(leader(), 3);
-    // Clients must look for the new leader. Most do that only after some errors, and then ask the same node.
+    // Clients must find the new leader. Most refresh metadata only after certain errors, and query the same node.
     const produced = client.ask("Produce", 9, {
       acks: -1,
       topicData: [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }],
@@ -66,7 +66,7 @@ for (const [fault, cutOff] of Object.entries(FAULTS)) {
   });
 }
 
-Deno.test("Kafka clients can read what the last node has", async () => {
+Deno.test("Kafka clients can read the data on the last surviving node", async () => {
   const cluster = directedCluster("Kafka clients of the last node");
   const { clock, machines, network } = cluster;
   await cluster.start();
@@ -105,7 +105,7 @@ Deno.test("Kafka clients can read what the last node has", async () => {
   cluster.finish();
 });
 
-Deno.test("A node names a leader that it doesn't hear, while other nodes do", async () => {
+Deno.test("A node advertises a leader that it cannot reach if other nodes can", async () => {
   const cluster = directedCluster("Kafka clients between two nodes without a connection");
   const { clock, machines, network } = cluster;
   await cluster.start();
@@ -117,14 +117,14 @@ Deno.test("A node names a leader that it doesn't hear, while other nodes do", as
     assert.equal(await ask(`PUT t value ${sent}`), "OK");
     await clock.runFor(50);
   }
-  network.cut("n2", "n3"); // node 1, Raft's leader, hears both
+  network.cut("n2", "n3"); // node 1, the Raft leader, has contact with both
   await clock.runFor(LOST_AFTER_MS);
   assert.equal(leader(), 3);
   const connecting = SimKafkaClient.connect({ clock, network }, "client", "n2");
   await clock.runFor(100);
-  const answer = (await connecting).ask("Metadata", 12, { topics: null });
+  const response = (await connecting).ask("Metadata", 12, { topics: null });
   await clock.runFor(100);
-  const { brokers, topics } = await answer;
+  const { brokers, topics } = await response;
   assert.deepEqual(brokers.map(({ nodeId }) => nodeId).sort(), [1, 2, 3]);
   assert.equal(topics[0]!.partitions[0]!.leaderId, 3);
   cluster.finish();

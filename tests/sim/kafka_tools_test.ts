@@ -20,7 +20,7 @@ const { INVALID_CONFIG, INVALID_REPLICA_ASSIGNMENT } = ERROR_CODES;
 
 type Settings = Record<string, string | null>;
 
-/** Segments have four messages. Each request has a connection of its own. */
+/** Starts a cluster with four messages per segment. Each request uses its own connection. */
 async function setUp(nodes = 3) {
   const cluster = await startedCluster("tools", {
     nodes,
@@ -46,13 +46,13 @@ async function setUp(nodes = 3) {
     const resources = [{ resourceType, resourceName, configs: configsOf(settings) }];
     return (await ask("IncrementalAlterConfigs", 1, { resources })).responses[0]!;
   };
-  /** Each value with the number of its source. */
+  /** Returns each config value with its config source. */
   const describe = async (resourceType: number, resourceName: string) => {
     const resources = [{ resourceType, resourceName, configurationKeys: null }];
     const { configs } = (await ask("DescribeConfigs", 4, { resources }, "n2")).results[0]!;
     return Object.fromEntries(configs.map((each) => [each.name, [each.value, each.configSource]]));
   };
-  /** Several copies take the way of requests with several partitions. */
+  /** With several copies, the request takes the code path for multi-partition requests. */
   const produce = async (records: Uint8Array, { copies = 1, host = "n1" } = {}) => {
     const partitionData = Array.from({ length: copies }, () => ({ index: 0, records }));
     const request = { acks: -1, timeoutMs: 5000, topicData: [{ name: "t", partitionData }] };
@@ -65,14 +65,14 @@ async function setUp(nodes = 3) {
   return { ...cluster, alter, ask, create, describe, produce, state, text: cluster.ask };
 }
 
-Deno.test("With LogAppendTime a batch has its leader's time: stored, repeated, searched and compacted", async () => {
+Deno.test("With LogAppendTime, the leader's timestamp applies to storage, duplicates, lookups and compaction", async () => {
   const { administer, ask, clock, create, finish, produce } = await setUp();
   await create("t", {
     "message.timestamp.type": "LogAppendTime",
     "cleanup.policy": "compact",
     "min.cleanable.dirty.ratio": "0",
   });
-  // Without the setting, this time would be refused.
+  // Without the setting, this timestamp would be rejected.
   const batchOf = (i: number) =>
     keyedBatch([`k${i}`, "same"].map((key) => ({ key, value: "v", timestampMs: 2 ** 50 })), {
       codec: "lz4",
@@ -86,9 +86,9 @@ Deno.test("With LogAppendTime a batch has its leader's time: stored, repeated, s
   }
   const times = answers.map(({ ms }) => ms);
   assert.ok(times.every((ms) => ms > 0 && ms < 2 ** 50) && new Set(times).size === 5, `${times}`);
-  // Other nodes have led since. They know the times from the table of producers, or from the batches behind it.
-  for (const [i, answer] of answers.entries()) {
-    assert.deepEqual(await produce(batchOf(i), { copies: 1 + i % 2 }), answer);
+  // Leadership has moved since. New leaders read the timestamps from the producer table, or from the batches after it.
+  for (const [i, response] of answers.entries()) {
+    assert.deepEqual(await produce(batchOf(i), { copies: 1 + i % 2 }), response);
   }
   await clock.runFor(3000);
   const stored: number[][] = [];
@@ -109,7 +109,7 @@ Deno.test("With LogAppendTime a batch has its leader's time: stored, repeated, s
   }
   const expected = [0, 2, 4, 6, 7, 8, 9].map((offset) => [offset, times[offset >> 1]]);
   assert.deepEqual(stored, expected);
-  // As text and HTTP clients get them.
+  // The timestamps as text and HTTP clients receive them.
   for (const [offset] of expected) {
     const spec = { offset: offset!, count: 1, maxBytes: 1e6 };
     const { bytes, firstOffset } = await administer((broker) => broker.fetch("t", spec));
@@ -128,7 +128,7 @@ Deno.test("With LogAppendTime a batch has its leader's time: stored, repeated, s
   finish();
 });
 
-Deno.test("Partitions stay on the nodes that a client has assigned, and return there", async () => {
+Deno.test("Partitions stay on their explicitly assigned nodes, and return to them", async () => {
   const { ask, clock, create, finish, machines, produce, state } = await setUp(5);
   const assign = (...all: number[][]) => (
     { assignments: all.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })) }
@@ -151,7 +151,7 @@ Deno.test("Partitions stay on the nodes that a client has assigned, and return t
   const assigned = ["4: 4,2,5", "4: 4,3,2", "4: 4,1,3"];
   assert.deepEqual(await places(), assigned);
   for (let i = 0; i < 13; i++) await produce(keyedBatch([{ key: "k", value: "v" }]));
-  await clock.runFor(10_000); // the balancer would take two partitions from node 4
+  await clock.runFor(10_000); // the balancer would move two partitions off node 4
   assert.deepEqual(await places(), assigned);
   const { segments } = state().partitions.get("t")!;
   assert.deepEqual(segments.map(({ replicas }) => `${replicas}`), Array(4).fill("4,2,5"));
@@ -173,7 +173,7 @@ Deno.test("Partitions stay on the nodes that a client has assigned, and return t
   finish();
 });
 
-Deno.test("Settings of nodes take effect while they run: a node's own, then those of all", async () => {
+Deno.test("Dynamic broker settings apply without a restart, and per-node values override cluster defaults", async () => {
   const { alter, ask, clock, create, describe, finish, state, text } = await setUp();
   await create("old");
   const ofAll = {
@@ -232,7 +232,7 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
   finish();
 });
 
-Deno.test("Compaction reads as fast as the nodes' setting says", async () => {
+Deno.test("Compaction is throttled by the broker setting", async () => {
   const { alter, clock, create, finish, machines, produce } = await setUp();
   await alter(NODE, "", { "log.cleaner.io.max.bytes.per.second": "1" });
   await create("t", { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" });
@@ -251,7 +251,7 @@ Deno.test("Compaction reads as fast as the nodes' setting says", async () => {
   finish();
 });
 
-Deno.test("A consumer group has the heartbeats and the session that its settings say", async () => {
+Deno.test("A consumer group uses its configured heartbeat interval and session timeout", async () => {
   const { administer, alter, ask, clock, describe, finish } = await setUp();
   const settings = {
     "consumer.session.timeout.ms": "6000",
@@ -283,7 +283,7 @@ Deno.test("A consumer group has the heartbeats and the session that its settings
   finish();
 });
 
-Deno.test("min.insync.replicas is the majority that a topic really has", async () => {
+Deno.test("min.insync.replicas reports the topic's actual write quorum", async () => {
   const name = "min.insync.replicas";
   for (const [nodes, majority] of [[1, 1], [3, 2]] as const) {
     const { alter, ask, create, finish } = await setUp(nodes);

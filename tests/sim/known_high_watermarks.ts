@@ -1,5 +1,5 @@
 /**
- * The topic ends that clients have seen. No later response may say that a topic ends earlier.
+ * The high watermarks that clients have observed. No later response may report a lower one.
  *
  * @module
  */
@@ -8,43 +8,43 @@ import { logStartOffsetOf } from "../../server/metadata/mod.ts";
 import type { GroundTruth } from "./ground_truth.ts";
 import type { Shape } from "./shape.ts";
 
-/** What {@link KnownHighWatermarks} uses. */
+/** Dependencies of {@link KnownHighWatermarks}. */
 export interface KnownHighWatermarksParts {
   groundTruth: GroundTruth;
   shape: Shape;
 }
 
-/** One per simulation. */
+/** Tracks the observed high watermarks of one simulation. Clients update it, and check responses against it. */
 export class KnownHighWatermarks {
   readonly #parts: KnownHighWatermarksParts;
-  /** By topic. */
+  /** The highest observed high watermark by topic. */
   readonly #ends = new Map<string, number>();
-  /** Topics that were deleted: a response may mean an earlier life. */
+  /** Topics that were deleted, so that a response may refer to an earlier topic epoch. */
   readonly #unclear = new Set<string>();
 
   constructor(parts: KnownHighWatermarksParts) {
     this.#parts = parts;
   }
 
-  /** Notes that a client was told of entries before `end`. */
+  /** Records that a client has observed the messages before `end`. */
   note(topic: string, end: number): void {
     this.#ends.set(topic, Math.max(end, this.#ends.get(topic) ?? 0));
   }
 
-  /** The topic's leader must know all entries before this offset. */
+  /** Returns the lowest high watermark that the topic's leader may report. */
   endOf(topic: string): number {
-    // With more faults than the cluster survives, a topic can become shorter.
-    if (this.#parts.shape.isBeyondPromise || this.#unclear.has(topic)) return 0;
+    // If the faults exceed what the cluster tolerates, a high watermark can decrease.
+    if (this.#parts.shape.exceedsFaultTolerance || this.#unclear.has(topic)) return 0;
     return this.#ends.get(topic) ?? 0;
   }
 
-  /** The offset of the first entry that was not trimmed. */
+  /** Returns the log start offset. */
   firstOf(topic: string): number {
     const known = this.#parts.groundTruth.state.partitions.get(topic);
     return known ? logStartOffsetOf(known) : 0;
   }
 
-  /** No entry from this offset on may be read now. */
+  /** Returns the actual high watermark. No message at or above it may be read now. */
   highWatermarkOf(topic: string): number {
     return this.#parts.groundTruth.highWatermarkOf(topic);
   }
@@ -54,7 +54,7 @@ export class KnownHighWatermarks {
     this.#unclear.add(topic);
   }
 
-  /** Whether a response may mean another life of the topic. */
+  /** Whether a response may refer to a different topic epoch. */
   isUnclear(topic: string): boolean {
     return this.#unclear.has(topic);
   }

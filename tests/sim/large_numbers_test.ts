@@ -1,5 +1,5 @@
 /**
- * Clusters with the offsets and counters that they have after years.
+ * Tests clusters with the offsets and counters that they reach after years.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import {
   STEP_MS_MAX,
 } from "./directed_cluster.ts";
 
-Deno.test("A partition at the end of its segment numbers refuses messages, and can be read", async () => {
+Deno.test("A partition that has exhausted its segment numbers rejects writes, and remains readable", async () => {
   const { administer, ask, finish, machines } = await startedCluster("segment numbers");
   for (const { node } of machines) {
     node!.inspect().metadata.deleted.set("t", WRITABLE_SEGMENT_NUMBER_MAX);
@@ -32,7 +32,7 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
     "warning: the cluster is at 100 % of the limit on segment numbers per partition, topic t",
   ]);
   for (let at = 0; at < ENTRIES_PER_SEGMENT; at++) assert.equal(await ask(`PUT t ${at}`), "OK");
-  const refusal = /t has used its 2000000000 segment numbers, and is read-only/;
+  const refusal = /t has exhausted its 2000000000 segment numbers and is read-only/;
   assert.match(await ask("PUT t more"), refusal);
   for (const { host } of machines) {
     const batch = keyedBatch([{ key: "k", value: "more" }]);
@@ -45,7 +45,7 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
   finish();
 });
 
-/** The messages of topic `t` as a node serves them: `offset key=value`. */
+/** Returns the messages of topic `t` as `offset key=value`. */
 function readAll({ administer }: DirectedCluster, host: string): Promise<string[]> {
   const decode = (bytes: Uint8Array | null) => new TextDecoder().decode(bytes ?? undefined);
   return administer(async (broker) => {
@@ -62,7 +62,7 @@ function readAll({ administer }: DirectedCluster, host: string): Promise<string[
   }, host);
 }
 
-Deno.test("An import splits a large gap into segments, and refuses offsets that don't fit", async () => {
+Deno.test("An import splits a large gap into segments, and rejects offsets that do not fit", async () => {
   const cluster = await startedCluster("large import", { nodes: 1 });
   const offsets = [7, 2 ** 31 + 6, 2 ** 31 + 7, 2 ** 33 + 99];
   await importTopic(cluster, { firstOffset: 7, offsets });
@@ -80,7 +80,7 @@ Deno.test("An import splits a large gap into segments, and refuses offsets that 
   cluster.finish();
 });
 
-Deno.test("A Kafka consumer with a small fetch limit and GET pass a gap of many segments", async () => {
+Deno.test("GET and a Kafka consumer with a small fetch limit skip a gap of many segments", async () => {
   const cluster = await startedCluster("many gaps", { nodes: 1 });
   const { ask, clock, network } = cluster, last = 2 ** 39;
   await importTopic(cluster, { firstOffset: 0, offsets: [0, last] });
@@ -104,7 +104,7 @@ Deno.test("A Kafka consumer with a small fetch limit and GET pass a gap of many 
 });
 
 for (const firstOffset of FIRST_OFFSETS) {
-  Deno.test(`A table that begins at ${firstOffset} and has large gaps survives compaction and crashes`, async () => {
+  Deno.test(`A compacted topic that starts at ${firstOffset} and has large gaps survives compaction and crashes`, async () => {
     const seed = `large table ${firstOffset}`, random = new SeededRandom(seed);
     const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 500, keyBytes: 1e6 } });
     const { administer, clock, machines } = cluster;
@@ -132,7 +132,7 @@ for (const firstOffset of FIRST_OFFSETS) {
       await until(() => machine.state === "up");
       await clock.runFor(3000);
     }
-    // These seal the segment with the last of them.
+    // These messages seal the segment that contains the last one.
     const filler = Array.from({ length: ENTRIES_PER_SEGMENT }, () => ({ key: "z", value: "z" }));
     await administer((broker) => broker.openAppends().append("t", keyedBatch(filler)));
     await until(() => table().compaction.cleanedBefore >= end);

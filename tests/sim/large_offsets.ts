@@ -1,5 +1,5 @@
 /**
- * Lets a simulated partition begin at the offsets that it has after years.
+ * Starts a simulated partition at the offsets that it would reach after years.
  *
  * @module
  */
@@ -8,24 +8,24 @@ import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { keyedBatch } from "../helpers/records/mod.ts";
 import type { DirectedCluster } from "./directed_cluster.ts";
 
-/** A few messages later, offsets no longer fit into 31 or 32 bits. */
+/** Start offsets just below the limits of 31 and 32 bits. */
 export const FIRST_OFFSETS: readonly number[] = [0, 2 ** 31 - 5, 2 ** 32 - 5, 2 ** 51 - 5];
 
-/** Numbers of adjacent offsets without a message. */
+/** Gap sizes, in offsets. */
 export const LARGE_GAPS: readonly number[] = [2 ** 31 - 1, 2 ** 32 - 1, 2 ** 32, 2 ** 33 + 1];
 
 /** See {@link importTopic}. */
 export interface ImportedTopic {
   /** Default: `t`. */
   readonly topic?: string;
-  /** Where it begins if it has no messages. */
+  /** The log start offset if the topic has no messages. */
   readonly firstOffset: number;
-  /** Each gets a message with the key `old-OFFSET` and the value `imported`. */
+  /** Each of these offsets gets a message with the key `old-OFFSET` and the value `imported`. */
   readonly offsets?: readonly number[];
   readonly settings?: Record<string, string>;
 }
 
-/** Creates a topic with one partition by an import at the first node. */
+/** Creates a single-partition topic through an import on the first node. */
 export function importTopic(
   { administer }: DirectedCluster,
   { firstOffset, offsets = [], settings = {}, topic = "t" }: ImportedTopic,

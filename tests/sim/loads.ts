@@ -1,21 +1,21 @@
 /**
- * How many clients of each kind a simulation has, and how fast they are.
+ * The number and the speed of each kind of client in a simulation.
  *
- * Every seed has every kind, so that each fault also meets Kafka's producers, groups and transactions. A shape names the
- * kinds that run at full speed. The others run in the background: the fewest clients that make sense, with long pauses.
+ * Every seed has every kind, so that each fault also affects Kafka producers, groups and transactions. A shape selects
+ * the kinds that run at full speed. The others run in the background, with few clients and long think times.
  *
  * @module
  */
 
 import type { Shape } from "./shape.ts";
 
-/** The longest pause of a background client between two requests, in milliseconds. */
+/** Maximum think time of a background client, in milliseconds. */
 const BACKGROUND_THINK_MS_MAX = 1200;
 
 /** The clients of one kind. */
 export interface Load {
   readonly clients: number;
-  /** The longest pause between two requests, in milliseconds. */
+  /** Maximum delay between two requests, in milliseconds. */
   readonly thinkMsMax: number;
   readonly isBackground: boolean;
 }

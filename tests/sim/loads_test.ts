@@ -13,7 +13,7 @@ function shapesOf(scenario: FaultScenarioName | null) {
   );
 }
 
-Deno.test("loadsOf() has every kind of client in every seed, unless acknowledged data may be lost", () => {
+Deno.test("loadsOf() includes every kind of client in every seed, unless acknowledged data may be lost", () => {
   for (const scenario of [null, ...Object.keys(SCENARIOS) as FaultScenarioName[]]) {
     if (scenario === "beyondPromise") continue;
     for (const shape of shapesOf(scenario)) {
@@ -23,7 +23,7 @@ Deno.test("loadsOf() has every kind of client in every seed, unless acknowledged
   }
 });
 
-Deno.test("drawShape() draws both group protocols", () => {
+Deno.test("drawShape() generates both group protocols", () => {
   const protocols = new Set(shapesOf("ambushes").map(({ groupProtocol }) => groupProtocol));
   assert.deepEqual(protocols, new Set(["classic", "consumer"]));
 });

@@ -27,76 +27,76 @@ import { Gate, ProcessClock, ProcessDisk, ProcessNetwork, processStore } from ".
 import type { Shape } from "./shape.ts";
 import { type Transcript, TranscriptLogger } from "./transcript.ts";
 
-/** The ports of every node, for other nodes and for clients. */
+/** The inter-node port and the client port of every node. */
 export const RAFT_PORT = 6000;
 export const CLIENT_PORT = 8080;
 
 /** Time between two attempts to start a node on a failing disk. */
 const RESTART_MS = 500;
 
-/** Everything that the machines of a simulation share. */
+/** The environment that all machines of a simulation share. */
 export interface MachineEnvironment {
   readonly clock: SimClock;
   readonly network: SimNetwork;
   readonly random: SeededRandom;
   readonly shape: Shape;
   readonly transcript: Transcript;
-  /** Nodes use it if the shape has settings for it. */
+  /** Nodes use this bucket if the shape has bucket settings. */
   readonly bucket?: Pick<SimBucket, "store">;
-  /** Replaces parts of the bucket's code. */
+  /** Overrides for parts of the backup code. */
   readonly bucketCode?: Partial<typeof bucketCode>;
-  /** Called when a node does something that it must never do. */
+  /** Called when a node violates an invariant. */
   readonly onFailure: (message: string) => void;
-  /** Called with the nodes' trace events, in the specification's terms. */
+  /** Called with the nodes' trace events, in the terms of the TLA+ specification. */
   readonly onSpecEvent: (event: TraceEvent) => void;
-  /** Called after that with what a leader appends, as bytes. */
+  /** Called after `onSpecEvent` with the bytes that a leader appends. */
   readonly onAppend?: (event: AppendEvent) => void;
-  /** Called with all bytes that a node writes to the network. Returns the bytes that are sent. */
+  /** Called with all bytes that a node writes to the network. Returns the bytes to send. */
   readonly onBytes: (machine: Machine, remote: string, bytes: Uint8Array) => Uint8Array;
-  /** Called before a node changes its disk. It may turn the machine off. */
+  /** Called before a node changes its disk. It may power the machine off. */
   readonly onDisk: (machine: Machine, call: string) => void;
 }
 
 /** `off`: no process runs. `refused`: the node can't start with this disk. */
 export type MachineState = "off" | "starting" | "up" | "stopping" | "refused";
 
-/** One machine. It keeps its node id and host name. Its drive can be replaced. */
+/** Owns a drive and the node process on it. The node id and host name are fixed; the drive can be replaced. */
 export class Machine {
   readonly nodeId: number;
   readonly host: string;
   drive: SimDrive;
-  /** The node, if it serves clients. */
+  /** The node, while it serves clients. */
   node: Node | null = null;
   state: MachineState = "off";
-  /** Why the node did not start. */
+  /** The reason why the node did not start. */
   refusal = "";
-  /** Whether the disk was made to fail, so that the process may fail, too. */
+  /** Whether a disk fault was injected, so that the process is allowed to fail. */
   isDiskFaulty = false;
   /** Whether the disk was corrupted. */
   isCorrupt = false;
-  /** How much the machine's date is wrong at the next start, in milliseconds. */
+  /** Clock skew at the next start, in milliseconds. */
   dateErrorMs = 0;
-  /** The file system reports at most this much free space. */
+  /** Upper bound on the free space that the file system reports. */
   freeBytes = Infinity;
-  /** The size that the file system reports. The drive's files count as used. Infinity: it is unknown. */
+  /** The size that the file system reports; the drive's files count as used space. `Infinity` if it is unknown. */
   volumeBytes = Infinity;
-  /** The node's `--zone` and `--machine` from its next start on. */
+  /** The node's `--zone` and `--machine`, effective at the next start. */
   location: Pick<NodeConfig, "zone" | "machine"> = {};
-  /** Replaces settings that follow from the shape, from the next start on. */
+  /** Overrides for the settings from the shape, effective at the next start. */
   settings: Partial<NodeConfig> = {};
-  /** How often it has lost power while a process ran, and the sum of the cold logs that its store had then. */
+  /** Number of power losses while a process was running, and the total number of cold logs at those times. */
   powerCuts = 0;
   coldLogsAtPowerCuts = 0;
   readonly #in: MachineEnvironment;
   readonly #trace: SegmentTrace;
-  /** Segments of which this replica is uncertain. `null` until the process knows. */
+  /** Segments whose local replica is uncertain. `null` until the process has determined them. */
   #uncertain: readonly { partition: string; segment: number }[] | null = null;
   #join: Address | null;
   #gate: Gate;
   #clock: ProcessClock | null = null;
   /** Whether `start()` was called while the node was stopping. */
   #isStartedAgain = false;
-  /** Each brings back a data file that isn't there. */
+  /** Functions that each restore a hidden data file. */
   #absent: (() => void)[] = [];
   #starts = 0;
   #boots = 1;
@@ -112,7 +112,7 @@ export class Machine {
     this.drive = this.#newDrive();
   }
 
-  /** Whether it was ever started, with any drive. */
+  /** Whether the machine was ever started, with any drive. */
   get hasRun(): boolean {
     return this.#starts > 0;
   }
@@ -130,7 +130,7 @@ export class Machine {
     return this.#gate.isPaused && this.state !== "off";
   }
 
-  /** Starts a process. `state` tells whether it succeeds. */
+  /** Starts a process. `state` reflects the result. */
   start(): void {
     if (this.state === "stopping") this.#isStartedAgain = true;
     if (this.state !== "off") return;
@@ -198,7 +198,7 @@ export class Machine {
     this.drive.kill();
   }
 
-  /** The machine loses power, and any part of what was not synced. With mode `lost` it loses all of that. */
+  /** Cuts the power, which loses an arbitrary subset of the unsynced writes. Mode `lost` loses all of them. */
   crash(mode?: "lost"): void {
     if (this.state !== "off") this.powerCuts++;
     this.coldLogsAtPowerCuts += this.node?.inspect().store.stats.coldLogs ?? 0;
@@ -208,8 +208,8 @@ export class Machine {
   }
 
   /**
-   * The next start finds no data files, as if their disk were not mounted. The node must refuse it, and they are back then.
-   * Call it while no process runs.
+   * Hides the data files from the next start, as if their disk were not mounted. The node must refuse to start, and
+   * then the files reappear. Call it while the node is down.
    */
   hideDataFiles(): void {
     for (const name of this.drive.names()) {
@@ -224,7 +224,7 @@ export class Machine {
     if (this.state !== "off") this.#in.network.freeze(this.host);
   }
 
-  /** Continues the process (SIGCONT). */
+  /** Resumes the process (SIGCONT). */
   resume(): void {
     if (!this.#gate.isPaused) return;
     this.#in.transcript.add(this.host, "resumed");
@@ -241,13 +241,14 @@ export class Machine {
     this.node!.stop().then(() => {
       if (gate.isDead) return;
       const isStartedAgain = this.#isStartedAgain;
-      this.kill(); // what is left of the process
+      this.kill(); // ends any remaining tasks of the process
       if (isStartedAgain) this.start();
     }, (error) => this.#in.onFailure(`${this.host} can't stop: ${error.stack}`));
   }
 
   /**
-   * Replaces the drive with an empty one. The node then joins through `joinHost`; `null`: it starts without `--join`.
+   * Replaces the drive with an empty one. The node then joins through `joinHost`, or starts without `--join` if that is
+   * `null`.
    */
   wipe(joinHost: string | null): void {
     this.#end("gets another disk");
@@ -325,7 +326,7 @@ export class Machine {
     this.refusal = "";
   }
 
-  /** The node ended because the cluster doesn't accept its data directory. */
+  /** Called when the node exits because the cluster rejects its data directory. */
   #onRejected(gate: Gate, reason: Error): void {
     if (gate.isDead || this.state !== "up") return;
     this.#in.transcript.add(this.host, `ended: ${reason.message}`);
@@ -341,12 +342,12 @@ export class Machine {
     this.#end("ended");
     this.drive.kill();
     if (error instanceof MissingFileError && this.#absent.length > 0) {
-      for (const bringBack of this.#absent.splice(0)) bringBack();
+      for (const restoreCluster of this.#absent.splice(0)) restoreCluster();
       this.#in.clock.after(RESTART_MS, () => this.start());
       return;
     }
     const isStoreFailed = error instanceof StoreFailedError && this.isDiskFaulty;
-    // The store opens on a full disk, but the node needs room for what it writes at its start.
+    // The log store opens on a full disk, but the node needs free space for its startup writes.
     const isFull = error instanceof DiskFullError ||
       error instanceof DiskError && error.code === "NoSpace";
     if (isStoreFailed || isFull || error instanceof DiskError && this.isDiskFaulty) {

@@ -30,13 +30,13 @@ const USAGE = `deno task sim [options]: simulates a cluster for each seed
 
   --seeds FROM..TO   the seeds to run (default 1..20)
   --seed N           run only this seed
-  --scenario NAME    use this scenario, instead of one that each seed draws
+  --scenario NAME    use this scenario, instead of a random one for each seed
   --workers N        number of processes (default 1)
   --until-failure    stop at the first seed that fails (one worker only)
   --twice            run each seed twice, and compare the results
-  --trace            print everything that happens (one worker only)
-  --lines N          how many lines before a failure are printed (default 40)
-  --outside          report steps that violate the specification, but go on (one worker only)
+  --trace            print every event (one worker only)
+  --lines N          number of lines to print before a failure (default 40)
+  --outside          report steps that violate the specification, but continue (one worker only)
   --bug NAMES|all    search for planted bugs; separate several names with commas
   --bug-seeds N      search up to this seed, with the specification and without it
   --json             print one line of JSON for each seed

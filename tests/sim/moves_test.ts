@@ -1,4 +1,4 @@
-/** Sealed segments that are copied and moved: after a node's death, and to added nodes. */
+/** Tests how sealed segments are copied after a node failure, and moved to added nodes. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -19,7 +19,7 @@ import { simulate } from "./simulation.ts";
 
 const VALUE = new Uint8Array(1000).fill(120);
 
-/** A cluster whose disks take 1 ms for each call. A piece of a copy has one message. No node runs yet. */
+/** Creates a stopped cluster with a disk latency of 1 ms. Each chunk of a replica copy has one message. */
 function clusterOf(nodes: number, shape: Partial<Shape> = {}): DirectedCluster {
   const cluster = directedCluster("moves", { nodes, diskLatencyMs: { min: 1, max: 1 } });
   Object.assign(cluster.shape, {
@@ -34,7 +34,7 @@ function clusterOf(nodes: number, shape: Partial<Shape> = {}): DirectedCluster {
   return cluster;
 }
 
-/** Starts the first machines, and waits until all of them know each other. */
+/** Starts the first machines, and waits until each has all of them in its metadata. */
 async function grow({ clock, machines }: DirectedCluster, nodes: number): Promise<void> {
   const first = machines.slice(0, nodes);
   for (const machine of first) if (machine.state === "off") machine.start();
@@ -64,14 +64,14 @@ async function fill(cluster: DirectedCluster, segments: number): Promise<void> {
   await cluster.clock.runFor(200);
 }
 
-/** Asks once in 2 ms. After each event it would take longer than the simulation. */
+/** Polls the condition every 2 ms. Evaluating it after each event would dominate the run time. */
 async function stepUntil({ clock }: DirectedCluster, isDone: () => boolean): Promise<void> {
   for (const endMs = clock.nowMs() + 10_000; !isDone(); await clock.runFor(2)) {
     assert.ok(clock.nowMs() < endMs, `never: ${isDone}`);
   }
 }
 
-/** The time in which the remaining nodes replace the 360 sealed replicas of a dead one, milliseconds. */
+/** Returns the time that the surviving nodes need to replace a dead node's 360 sealed replicas, in milliseconds. */
 async function repairMs(survivors: number): Promise<number> {
   const dead = survivors + 1, cluster = clusterOf(dead), { clock, machines } = cluster;
   await grow(cluster, dead);
@@ -109,12 +109,12 @@ Deno.test("Twelve nodes replace a dead one at least three times as fast as three
   assert.ok(few >= 3 * many, `${few} ms and ${many} ms`);
 });
 
-Deno.test("Three nodes that are added to three are filled at the configured rate, while a producer goes on", async () => {
+Deno.test("Three nodes that join a three-node cluster are filled at the configured rate under producer load", async () => {
   const segmentBytes = ENTRIES_PER_SEGMENT * VALUE.length, bytesPerSecond = 10 * segmentBytes;
   const shape = { moveBytesPerSecond: 0, maxSegmentEntries: 1e6, maxSegmentBytes: segmentBytes };
   const cluster = clusterOf(6, shape), { administer, clock, machines } = cluster;
   await grow(cluster, 3);
-  // The producer writes to the nodes that give the copies. Its segments are deleted, so they add no load.
+  // The producer writes to the source nodes of the copies. Its segments are deleted, so they add no load.
   const settings = { "retention.entries": "1" };
   await administer((broker) =>
     broker.createTopic("p", { partitions: 1, settings, assigned: [[1, 2, 3]] })
@@ -160,7 +160,7 @@ Deno.test("Three nodes that are added to three are filled at the configured rate
   cluster.finish();
 });
 
-Deno.test("No file has a deleted value after a move, nor after a deletion in the middle of one", async () => {
+Deno.test("No file contains a deleted value after a replica move, or after a deletion during a move", async () => {
   const shape = { moveBytesPerSecond: 8 * VALUE.length, replicationFactor: 1 };
   const cluster = clusterOf(2, shape), { administer, clock, machines } = cluster;
   await grow(cluster, 1);
@@ -172,7 +172,7 @@ Deno.test("No file has a deleted value after a move, nor after a deletion in the
       const text = Buffer.from(drive.copyFile(name)).toString("latin1");
       return sum + text.split("x".repeat(VALUE.length)).length - 1;
     }, 0);
-  /** Housekeeping and two passes of the eraser. */
+  /** Runs housekeeping and two eraser passes. */
   const erase = () => clock.runFor(5000);
   const setRate = (rate: number) =>
     administer((broker) =>

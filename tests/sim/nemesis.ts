@@ -1,5 +1,5 @@
 /**
- * Injects the faults of a simulation: only those that the cluster must survive by spec/DESIGN.md §10.
+ * Injects the faults of a simulation. It stays within the fault model (docs/internals/architecture.md).
  *
  * @module
  */
@@ -10,11 +10,11 @@ import type { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
-import { type Ambush, CombinedFaults } from "./combined_faults.ts";
-import { type FaultName, isSynced, leastReplicas, type Shape } from "./shape.ts";
+import { CombinedFaults, type TriggeredFault } from "./combined_faults.ts";
+import { type FaultName, isSynced, replicationFactorMin, type Shape } from "./shape.ts";
 import type { Transcript } from "./transcript.ts";
 
-/** What the nemesis uses. */
+/** Dependencies of {@link Nemesis}. */
 export interface NemesisParts {
   clock: SimClock;
   network: SimNetwork;
@@ -23,7 +23,7 @@ export interface NemesisParts {
   transcript: Transcript;
   machines: readonly Machine[];
   operator: Operator;
-  /** Whether all replicas are complete, so that another disk may lose something. */
+  /** Whether all replicas are complete, so that another disk may lose data. */
   isWhole: () => boolean;
 }
 
@@ -40,27 +40,27 @@ const AMBUSH_METHODS: readonly MethodName[] = [
   "consume",
 ];
 
-/** The latency of a disk that hangs: longer than any simulation. */
+/** The latency of a hanging disk, which is longer than any simulation. */
 const HANGING_MS = 1e9;
 
-/** How often the state of a machine is checked while something waits for it. */
-const LOOK_MS = 100;
+/** Interval for polling the state of a machine. */
+const POLL_MS = 100;
 
-/** One per simulation. */
+/** Selects and injects random faults. The simulation starts it, and stops it at the end of the fault phase. */
 export class Nemesis {
   readonly #parts: NemesisParts;
   readonly #random: SeededRandom;
   readonly #counts = new Map<string, number>();
   readonly #corruption: DiskCorruption;
   readonly #combined: CombinedFaults;
-  #ambushes: Ambush[] = [];
+  #ambushes: TriggeredFault[] = [];
   #failing: Machine | null = null;
-  /** Hosts to which Raft's messages are dropped. They get metadata late. */
+  /** Hosts whose incoming Raft messages are dropped, so that their metadata lags. */
   readonly #deaf = new Set<string>();
   #isRunning = false;
   #isSettled = false;
   #isRestartingAll = false;
-  /** Whether a power loss with unsynced entries may not be repaired yet. */
+  /** Whether a loss of unsynced messages may still be unrepaired. */
   #hasLost = false;
 
   constructor(parts: NemesisParts) {
@@ -82,7 +82,7 @@ export class Nemesis {
     });
   }
 
-  /** How often each fault was injected. */
+  /** Number of injected faults by kind. */
   get counts(): ReadonlyMap<string, number> {
     return this.#counts;
   }
@@ -141,8 +141,8 @@ export class Nemesis {
   }
 
   /**
-   * Whether all machines with a corrupt disk run again, and no node is shutting down. A node that got SIGTERM from the
-   * last fault still serves clients for a while, and would end while the next checks need every node.
+   * Whether all machines with a corrupt disk are up again, and no node is shutting down. A node that got SIGTERM from
+   * the last fault still serves clients for a while, and would exit while the next checks need every node.
    */
   get isSettled(): boolean {
     return this.#isSettled && this.#parts.machines.every(({ state }) => state !== "stopping");
@@ -153,7 +153,7 @@ export class Nemesis {
     return this.#corruption.hasCorrupted;
   }
 
-  /** Called before a node sends a message to another one. Returns whether the message arrives. */
+  /** Called before a node sends a message to another node. Returns whether the message is delivered. */
   onMessage(method: MethodName, sender: Machine, receiver: Machine): boolean {
     for (const ambush of this.#ambushes) {
       if (ambush.method !== method || ambush.countdown-- > 0) continue;
@@ -323,7 +323,7 @@ export class Nemesis {
     }
   }
 
-  /** As often shorter than an election or a recovery as longer than a lease. */
+  /** Returns a random duration that is as likely to be shorter than an election or recovery as longer than a lease. */
   #drawBriefMs(): number {
     return 10 * 300 ** this.#random.between(0, 1);
   }
@@ -339,14 +339,14 @@ export class Nemesis {
     this.#startLater(machine, downMs);
   }
 
-  /**
-   * Cuts a machine's power if that is survivable. With durability `each` it always is, otherwise only one at a time.
-   */
+  /** Cuts a machine's power if the cluster can survive that: always with durability `each`, otherwise one at a time. */
   #crash(machine: Machine, mode?: "lost"): void {
     if (machine.state === "off" || machine.state === "refused") return;
     const { shape, isWhole } = this.#parts;
-    if (!isSynced(shape) && !shape.isBeyondPromise) {
-      if (leastReplicas(shape) < 2 || (this.#hasLost && !isWhole())) return this.#kill(machine);
+    if (!isSynced(shape) && !shape.exceedsFaultTolerance) {
+      if (replicationFactorMin(shape) < 2 || (this.#hasLost && !isWhole())) {
+        return this.#kill(machine);
+      }
       this.#hasLost = true;
     }
     this.#note("crash", machine.host);
@@ -361,7 +361,7 @@ export class Nemesis {
     this.#parts.clock.after(delayMs, () => machine.start());
   }
 
-  /** Restarts one node after the other gracefully, as for an upgrade. */
+  /** Performs a rolling restart, as for an upgrade. */
   async #restartAll(): Promise<void> {
     const { clock, machines } = this.#parts;
     if (this.#isRestartingAll) return;
@@ -369,9 +369,9 @@ export class Nemesis {
     for (const machine of machines) {
       if (!this.#isRunning) break;
       machine.stop();
-      while (machine.state === "stopping") await sleep(clock, LOOK_MS);
+      while (machine.state === "stopping") await sleep(clock, POLL_MS);
       machine.start();
-      while (this.#isRunning && machine.state !== "up") await sleep(clock, LOOK_MS);
+      while (this.#isRunning && machine.state !== "up") await sleep(clock, POLL_MS);
       await sleep(clock, this.#random.between(0, 500));
     }
     this.#isRestartingAll = false;
@@ -405,7 +405,7 @@ export class Nemesis {
   }
 
   /**
-   * Whether a disk may be lost permanently: all data and metadata is on three nodes, and no other disk lacks anything.
+   * Whether a disk may be lost permanently: all data and metadata is on three nodes, and all other disks are complete.
    */
   #canSpare(machine: Machine): boolean {
     const { machines, operator, isWhole, shape } = this.#parts;
@@ -413,12 +413,12 @@ export class Nemesis {
       return false;
     }
     if (!this.#corruption.mayCorrupt(machine)) return false;
-    // An uncertain node and a lost one are two of three: then only an operator could accept the loss.
-    // The same is true for a node whose disk has just failed, since it may lack what it acknowledged.
+    // An uncertain node plus a lost node are two of three, and only an operator could accept that loss. The same
+    // applies to a node whose disk has just failed, because it may lack acknowledged data.
     if (!machines.every(({ isCertain, isDiskFaulty }) => isCertain && !isDiskFaulty)) return false;
     return machines.every(({ node }) => {
       const { metadata: { nodes, partitions }, voters } = node!.inspect();
-      // Nodes that have just joined are no voters yet, and two voters survive no loss.
+      // Newly joined nodes are not voters yet, and two voters tolerate no failure.
       return nodes.size === machines.length && voters.length >= 3 &&
         [...partitions.values()].every(({ segments }) =>
           segments.every(({ replicas }) => replicas.length >= 3)
@@ -426,7 +426,7 @@ export class Nemesis {
     });
   }
 
-  /** Injects a fault at the moment when a certain message is sent. */
+  /** Injects a fault when a specific RPC message is sent. */
   #ambush(): void {
     const random = this.#random;
     const act = random.pick([
@@ -475,15 +475,16 @@ export class Nemesis {
     this.#parts.clock.after(this.#random.between(500, 5000), () => {
       machine.drive.clearFaults();
       if (!this.#isRunning) return;
-      // Only the process is killed. The node must not trust the page cache, which can hold what the disk never got.
+      // Kills only the process. The node must not trust the page cache, which can hold data that never reached the
+      // disk.
       if (machine.state !== "off") this.#kill(machine);
       machine.isDiskFaulty = false;
     });
   }
 
   /**
-   * Makes the disk fail or hang for a long time, perhaps until all other faults have ended. The others must do without
-   * it.
+   * Makes the disk fail or hang for a long time, possibly until all other faults end. The other nodes must continue
+   * without it.
    */
   #makeDiskFail(machine: Machine): void {
     if (this.#failing !== null || !this.#canSpare(machine)) return;
@@ -515,20 +516,18 @@ export class Nemesis {
     });
   }
 
-  /** If the node can't start with its corrupt disk, removes it and lets it join again with a new disk. */
+  /** If the node can't start with its corrupt disk, removes the node and rejoins it with a new disk. */
   #maybeReplaceCorrupt(): void {
     const { victim } = this.#corruption;
     if (victim?.state === "refused") this.#parts.operator.replace(victim);
   }
 
-  /**
-   * ⛔ Replaces only nodes that can't start. A node that lost acknowledged data must notice that and end by itself.
-   */
+  /** ⛔ Replaces only nodes that can't start. A node that lost acknowledged data must detect that and exit by itself. */
   async #repairCorrupt(): Promise<void> {
     const { clock } = this.#parts;
     while (this.#corruption.victim !== null && this.#corruption.victim.state !== "up") {
       this.#maybeReplaceCorrupt();
-      await sleep(clock, LOOK_MS);
+      await sleep(clock, POLL_MS);
     }
     this.#isSettled = true;
   }

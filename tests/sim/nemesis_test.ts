@@ -7,7 +7,7 @@ import { drawShape } from "./draw_shape.ts";
 import type { FaultName } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
 
-/** A fake machine that shuts down until `stopped()` is called. */
+/** A fake machine that stays in shutdown until `stopped()` is called. */
 class StoppingMachine {
   readonly nodeId = 1;
   readonly host = "n1";

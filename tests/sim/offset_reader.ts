@@ -1,6 +1,6 @@
 /**
- * Kafka consumers without a group. They follow a topic, wait at its end, sometimes seek back, and reset their offset if
- * it is out of range. They fetch from any node. On every other connection they send the leader epoch.
+ * Kafka consumers without a group. They tail a topic, sometimes seek back, and reset their offset if it is out of
+ * range. They fetch from random nodes, and send the leader epoch on every other connection.
  *
  * @module
  */
@@ -13,37 +13,37 @@ import type { Fetched, FetchOptions } from "./fetched.ts";
 import type { PartitionEpoch, SimKafkaClient } from "./kafka_client.ts";
 import type { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import type { Shape } from "./shape.ts";
-import type { Seen } from "./topic_history.ts";
+import type { ObservedFetch } from "./topic_history.ts";
 import type { Transcript } from "./transcript.ts";
 
-/** How many requests a client sends on one connection at most. */
+/** Maximum number of requests per connection. */
 const REQUESTS_MAX = 40;
-/** The longest pause after an error, in milliseconds. */
+/** Maximum backoff after an error, in milliseconds. */
 const ERROR_PAUSE_MS = 150;
-/** A consumer that sends its leader epoch gets these when its metadata is stale. */
+/** Errors for a consumer that sends a leader epoch from stale metadata. */
 const STALE_METADATA: ReadonlySet<string> = new Set<ErrorName>([
   "NOT_LEADER_OR_FOLLOWER",
   "FENCED_LEADER_EPOCH",
   "UNKNOWN_LEADER_EPOCH",
 ]);
 
-/** What a reader uses. */
+/** Dependencies of {@link OffsetReader}. */
 export interface OffsetReaderParts {
   clock: SimClock;
   shape: Shape;
   transcript: Transcript;
   knownHighWatermarks: KnownHighWatermarks;
-  bornAt: (host: string, topic: string) => number;
-  /** Whether the node on that host has started, and doesn't stop. */
+  topicEpochAt: (host: string, topic: string) => number;
+  /** Whether the node on that host has started and is not stopping. */
   isUp: (host: string) => boolean;
   isReading: () => boolean;
   onFailure: (message: string) => void;
 }
 
-/** Where a reader records its results. */
-export interface ReaderNotes {
-  readonly seen: Seen[];
-  checkError: (request: string, answer: string) => void;
+/** The lists in which a consumer records its results. */
+export interface ConsumerRecords {
+  readonly seen: ObservedFetch[];
+  checkError: (request: string, response: string) => void;
 }
 
 /** One Fetch request. */
@@ -56,20 +56,20 @@ export interface FetchRequest {
   readonly topicId?: string | undefined;
 }
 
-/** A reader, which remembers its offsets across connections. */
+/** One consumer. It keeps its positions across connections. */
 export class OffsetReader {
   readonly #parts: OffsetReaderParts;
-  readonly #notes: ReaderNotes;
+  readonly #notes: ConsumerRecords;
   /** The next offset by topic name. */
   readonly #positions = new Map<string, number>();
   #connections = 0;
 
-  constructor(parts: OffsetReaderParts, notes: ReaderNotes) {
+  constructor(parts: OffsetReaderParts, notes: ConsumerRecords) {
     this.#parts = parts;
     this.#notes = notes;
   }
 
-  /** Reads from one topic until the connection ends or a random number of requests was sent. */
+  /** Reads from one topic until the connection closes or a random number of requests has been sent. */
   async read(
     client: SimKafkaClient,
     { random, reader, thinkMsMax }: { reader: string; random: SeededRandom; thinkMsMax: number },
@@ -104,11 +104,11 @@ export class OffsetReader {
     }
   }
 
-  /** Sends one Fetch request and checks the response. `null`: the connection has ended. */
+  /** Sends one Fetch request and checks the response. Returns `null` if the connection has closed. */
   async fetch(client: SimKafkaClient, request: FetchRequest): Promise<Fetched | null> {
-    const { bornAt, isUp, knownHighWatermarks, onFailure, transcript } = this.#parts;
+    const { topicEpochAt, isUp, knownHighWatermarks, onFailure, transcript } = this.#parts;
     const { offset, options, reader, topic, topicId = "" } = request;
-    const topicEpochMin = bornAt(client.host, topic);
+    const topicEpochMin = topicEpochAt(client.host, topic);
     const knownHighWatermark = knownHighWatermarks.endOf(topic);
     const wasUp = isUp(client.host);
     const fetched = await client.fetch(topic, offset, options).catch(() => null);
@@ -116,7 +116,7 @@ export class OffsetReader {
     transcript.add(reader, `${what} → ${fetched?.status ?? "(closed)"} ${fetched?.nextOffset}`);
     if (fetched === null) return null;
     const { errorCode, status, values } = fetched;
-    // What was known of a topic doesn't count after it is deleted.
+    // Earlier observations of a topic don't apply after it is deleted.
     const isKnown = knownHighWatermark > 0 && !knownHighWatermarks.isUnclear(topic);
     if (status === "records") {
       this.#checkRecords(what, request, fetched);
@@ -159,7 +159,7 @@ export class OffsetReader {
     }
   }
 
-  /** Asks for the earliest and the latest offset, and checks the responses. `null`: an error. */
+  /** Requests the earliest and the latest offset, and checks the responses. Returns `null` on an error. */
   async offsets(
     client: SimKafkaClient,
     topic: string,
@@ -185,7 +185,7 @@ export class OffsetReader {
     const offsets = await this.offsets(client, topic);
     if (offsets === null) return;
     const { first, next } = offsets;
-    // The two offsets may be from different lives of the topic.
+    // The two offsets may be from different topic epochs.
     const skipped = random.chance(0.5) ? 0 : random.below(Math.max(0, next - first) + 1);
     this.#positions.set(topic, first + skipped);
   }

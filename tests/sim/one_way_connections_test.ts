@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { NetworkError } from "../../world/mod.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 
-Deno.test("A partition continues although its leader can't connect to the Raft leader, which can connect to it", async () => {
+Deno.test("A partition stays available if connections work only from the Raft leader to the partition leader", async () => {
   const { clock, connect, machines, network, start } = directedCluster("one way");
   /** Connections that a firewall refuses. */
   const refused = new Set<string>();
@@ -36,7 +36,7 @@ Deno.test("A partition continues although its leader can't connect to the Raft l
     assert.ok(clock.nowMs() < deadlineMs, "the next segment takes messages");
     await clock.runFor(100);
   }
-  // Nobody writes these. They change their leader once, and don't come back to it.
+  // These topics get no writes. They change their leader once, and don't change back.
   await clock.runFor(STEP_MS_MAX / 4);
   const { partitions } = JSON.parse(await ask("STATE idle"));
   for (const { current_segment, leader_node } of partitions) {

@@ -1,5 +1,5 @@
 /**
- * The simulated cluster's operator: removes nodes, replaces disks, and lets nodes join again.
+ * The operator of the simulated cluster, who removes nodes, replaces disks, and rejoins nodes.
  *
  * @module
  */
@@ -13,10 +13,10 @@ import type { Machine } from "./machine.ts";
 import type { Transcript } from "./transcript.ts";
 
 const RETRY_MS = 200;
-/** How long the operator waits before it accepts the loss of a node that can't start, in milliseconds. */
+/** Time that the operator waits before accepting the loss of a node that can't start, in milliseconds. */
 const ACCEPT_LOSS_AFTER_MS = 20_000;
 
-/** What the operator uses. */
+/** Dependencies of {@link Operator}. */
 export interface OperatorParts {
   clock: SimClock;
   transcript: Transcript;
@@ -24,7 +24,7 @@ export interface OperatorParts {
   onFailure: (message: string) => void;
 }
 
-/** One per simulation. It does one thing at a time. */
+/** Performs the membership changes of one simulation, one at a time. */
 export class Operator {
   readonly #parts: OperatorParts;
   #isBusy = false;
@@ -37,7 +37,7 @@ export class Operator {
     return this.#isBusy;
   }
 
-  /** Removes a node from the cluster, and lets its machine join again with an empty disk. */
+  /** Removes a node from the cluster, and rejoins its machine with an empty disk. */
   async replace(machine: Machine): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -48,7 +48,7 @@ export class Operator {
     this.#isBusy = false;
   }
 
-  /** Starts a node with an empty disk and its old id. ⛔ The cluster must not accept it. */
+  /** Starts a node with an empty disk and its old id. ⛔ The cluster must reject it. */
   async loseDisk(machine: Machine): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -69,15 +69,15 @@ export class Operator {
     while (!this.#others(machine).some((other) => other.node !== null && isGone(other))) {
       try {
         const via = this.#other(machine);
-        // Only needed if another node has lost power meanwhile and has a torn tail. ⛔ No acknowledged entry is lost
-        // even then.
+        // Only needed if another node has lost power in the meantime and has a torn tail. ⛔ Even then, no acknowledged
+        // message is lost.
         const isDeclaredLost = machine.state === "refused" && clock.nowMs() > acceptLossAtMs &&
           this.#others(machine).some(hasNoVote);
         const removal = { acceptLoss: isDeclaredLost };
         await administer(clock, via, (broker) => broker.removeNode(machine.nodeId, removal));
         transcript.add("operator", `${machine.host} is removed at ${via.host}`);
       } catch {
-        // Retried, through a node that runs then.
+        // The loop retries through a running node.
       }
       await sleep(clock, RETRY_MS);
     }
@@ -98,7 +98,7 @@ export class Operator {
   }
 }
 
-/** Whether one of its replicas of open segments is uncertain. */
+/** Whether the node has an uncertain replica of an open segment. */
 function hasNoVote({ isCertain, node }: Machine): boolean {
   if (node === null) return false;
   const { metadata: { partitions }, store } = node.inspect();

@@ -1,6 +1,6 @@
 /**
- * Runs many seeds in several processes. This uses every core. If a seed hangs or needs too much memory, only its
- * process ends, and the report names the seed.
+ * Runs many seeds in several processes, to use every core. If a seed hangs or runs out of memory, only its process
+ * dies, and the report names the seed.
  *
  * @module
  */
@@ -9,16 +9,16 @@ import type { ScenarioName, SimResult } from "./simulation.ts";
 
 /** Limits a process's memory, in case a simulation never stops allocating. */
 export const V8_FLAGS = "--v8-flags=--max-old-space-size=3000";
-/** Seeds per process: a twentieth of a range, within these bounds. Until its code is optimized, a process loses some seconds. */
+/** Bounds on the seeds per process, which is otherwise 1/20 of a range. JIT warm-up costs each process some seconds. */
 const BATCH_SEEDS = { min: 50, max: 400 };
-/** A seed usually takes less than a second. One that takes so long hangs. */
+/** Timeout of one seed. A seed usually takes less than a second. */
 const SEED_SECONDS_MAX = 300;
 const ROOT = new URL("../..", import.meta.url).pathname;
 
 /** Seeds of one scenario. */
 export interface SeedRange {
   from: number;
-  /** Included. */
+  /** The last seed, inclusive. */
   to: number;
   scenario: ScenarioName | null;
 }
@@ -32,14 +32,14 @@ export interface SeedFailure {
 
 /** The result of running many seeds. */
 export interface ParallelRunReport {
-  /** How many seeds were run to their end. */
+  /** Number of completed seeds. */
   seeds: number;
   failures: readonly SeedFailure[];
   /** Sums over all seeds: requests, faults and so on. */
   totals: Readonly<Record<string, number>>;
 }
 
-/** How to run many seeds. */
+/** Options of {@link runSeedsInParallel}. */
 export interface ParallelRunOptions {
   /** The number of processes. */
   workers: number;
@@ -48,7 +48,7 @@ export interface ParallelRunOptions {
   onFailure?: (failure: SeedFailure) => void;
 }
 
-/** The command that replays a failed seed. */
+/** Returns the command that replays a failed seed. */
 export function replayCommand(
   failure: { seed: number | string; scenario: ScenarioName | null },
 ): string {
@@ -65,7 +65,7 @@ export function addTotals(totals: Record<string, number>, result: SimResult): vo
   }
 }
 
-/** Runs all seeds of all ranges. It takes one range at a time, so an iterator can end when the time is up. */
+/** Runs all seeds of all ranges. Pulls one range at a time, so that an iterator can stop at a deadline. */
 export async function runSeedsInParallel(
   ranges: Iterable<SeedRange>,
   options: ParallelRunOptions,
@@ -88,7 +88,7 @@ export async function runSeedsInParallel(
           const { problems } = result;
           if (problems.length > 0) fail({ seed: Number(result.seed), scenario, problems });
         });
-        // The process ended at this seed. Another process runs the rest.
+        // The process died at this seed. Another process runs the remaining seeds.
         if (end.failure !== null) fail({ seed: end.next, scenario, problems: [end.failure] });
         from = end.failure === null ? batch.to + 1 : end.next + 1;
       }
@@ -108,7 +108,7 @@ function* cut(ranges: Iterable<SeedRange>): Generator<SeedRange> {
   }
 }
 
-/** Runs seeds in one process. If it ended too early, `next` is the first seed without a result. */
+/** Runs seeds in one process. If it exits early, `next` is the first seed without a result. */
 async function runBatch(
   batch: SeedRange,
   options: ParallelRunOptions,

@@ -6,7 +6,7 @@ import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const CHECK_MS = 300;
 
-/** Four nodes on the machines with these names. They hold topic `t` with 12 partitions. */
+/** Starts four nodes with the given host names, and creates the topic `t` with 12 partitions. */
 async function fourNodes(seed: string, machineNames: string) {
   const cluster = directedCluster(seed, { nodes: 4 });
   const { clock, machines, shape } = cluster;
@@ -23,7 +23,7 @@ async function fourNodes(seed: string, machineNames: string) {
   return { ...cluster, open, until };
 }
 
-Deno.test("Open segments leave a node that is low on space, once", async () => {
+Deno.test("Open segments move off a node that is low on space, only once", async () => {
   const { clock, finish, machines, open, until } = await fourNodes("low on space", "mmmm");
   assert.ok(open().some(({ leader }) => leader === 4));
   machines[3]!.freeBytes = 0.09e12;
@@ -34,7 +34,7 @@ Deno.test("Open segments leave a node that is low on space, once", async () => {
   finish();
 });
 
-Deno.test("Replicas and voters leave a shared machine when another one appears, and check says so meanwhile", async () => {
+Deno.test("Replicas and voters move off a shared host when another host joins, and check reports them until then", async () => {
   const cluster = await fourNodes("another machine", "mmnn");
   const { administer, finish, machines, open, shape, until } = cluster;
   const look = () =>

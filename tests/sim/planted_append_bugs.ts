@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of what makes an append cheap: what is remembered, shared, or used again.
+ * Planted bugs (`planted_bugs.ts`) in the append path's optimizations: cached, shared and reused state.
  *
  * @module
  */
@@ -11,7 +11,7 @@ const PENDING_APPEND = "server/partitions/append/pending_append.ts";
 const ORDER = "server/partitions/append/connection_order.ts";
 const BOUNDED = "server/replication/segment/bounded_log.ts";
 
-/** A bug that a test of the file `of` finds. Default: one of the edited file. */
+/** Creates a bug that a test in the file `of` detects. Default: the test file of the edited module. */
 function tested(
   rule: string,
   { name, of, ...edit }: Edit & { name: string; of?: string },
@@ -20,36 +20,39 @@ function tested(
   return { rule, edits: [edit], scenario: null, test, seedsMax: 1 };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
   lateAppendRead: {
-    rule: "a read of a sealed segment ends at the sealed length, also if appends arrive meanwhile",
+    rule: "a read of a sealed segment ends at the sealed length, even with concurrent appends",
     edits: [{
       file: BOUNDED,
       from: "Math.min(limits.maxRecords ?? Infinity, this.length - position);",
       to: "limits.maxRecords ?? Infinity;",
     }, { file: BOUNDED, from: " && position + result.count <= this.length;", to: ";" }],
-    // Fewer than one seed of `lateAppends` in ten finds it.
+    // Fewer than one in ten `lateAppends` seeds detects it.
     scenario: null,
     test: {
       file: "server/replication/segment/bounded_log_test.ts",
       filter: "returns no record that arrives",
     },
   },
-  lateControlRead: tested("the last control record of a sealed segment is before its length", {
-    name: "refuses a control record that arrives",
-    file: BOUNDED,
-    from: "if (last === null || last.position < this.length) return",
-    to: "if (last === null || last.position >= 0) return",
-  }),
-  followsAfterFence: tested("a replica forgets whom it follows at each fence", {
-    name: "refuse the writer forever",
+  lateControlRead: tested(
+    "the last control record of a sealed segment is within its sealed length",
+    {
+      name: "rejects a control record that arrives",
+      file: BOUNDED,
+      from: "if (last === null || last.position < this.length) return",
+      to: "if (last === null || last.position >= 0) return",
+    },
+  ),
+  followsAfterFence: tested("each fence clears a replica's cached leader", {
+    name: "permanently rejects",
     file: REPLICAS,
     from: " && additions === this.#fenceAdditions) {",
     to: ") {",
   }),
-  followsAfterCommand: tested("a replica forgets whom it follows at each command", {
-    name: "a change has overtaken",
+  followsAfterCommand: tested("each metadata command clears a replica's cached leader", {
+    name: "a concurrent change has invalidated",
     file: REPLICAS,
     from: "if (version === this.#metadataVersion && ",
     to: "if (",
@@ -61,15 +64,15 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: 'if (this.#state !== "local" && this.#state !== "early") return;',
     to: "",
   }),
-  replacedSegmentAppended: tested("batches go only to the open segment that metadata names", {
+  replacedSegmentAppended: tested("batches are appended only to the open segment in metadata", {
     name: "metadata has replaced",
     of: ORDER,
     file: PENDING_APPEND,
     from: " && openSegmentOf(known).number === led.number;",
     to: ";",
   }),
-  lostAppendSentAgain: tested("a forwarded append is sent again only if nothing was done", {
-    name: "certainly done nothing",
+  lostAppendSentAgain: tested("a forwarded append is retried only if it had no effect", {
+    name: "known to have had no effect",
     of: "server/partitions/append/forward.ts",
     file: "server/partitions/routing/routes.ts",
     from: "(isRead && isResponseLost(error))",

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules of the bucket. Each is found by the test that plays its rule's schedule.
+ * Planted bugs (`planted_bugs.ts`) for the backup rules. A directed test of each rule detects its bugs.
  *
  * @module
  */
@@ -17,19 +17,19 @@ const COORDINATOR = "server/features/backup/restore/coordinator_state.ts";
 const PLAN = "server/features/backup/restore/plan.ts";
 const PARTITION = "server/features/backup/restore/restored_partition.ts";
 
-/** `filter`: a part of the name of the test that finds it. */
+/** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function bug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
   const test = { file: "tests/sim/bucket/rules_test.ts", filter };
   return { rule, edits, scenario: "briefBucket", test, seedsMax: 1 };
 }
 
-/** The same for the tests of rules 12 and 13. */
+/** Creates a bug that a test of rule 12 or 13 detects. */
 function restorableBug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
   const test = { file: "tests/sim/bucket/restorable_test.ts", filter };
   return { ...bug(rule, filter, ...edits), test };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   bucketVotes: bug("rule 1: the bucket never votes", "Rule 1:", {
     file: "server/services.ts",
@@ -44,86 +44,106 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       });
       const failover = this.#failover = new Failover({`,
   }),
-  uncommittedUploaded: bug("rule 2: only committed records go there", "Rule 2:", {
+  uncommittedUploaded: bug("rule 2: only committed records are uploaded", "Rule 2:", {
     file: "server/features/backup/backup_calls.ts",
     from: "const { bytes, offset, position } = led.writer.committed;",
     to: "const { payloadBytes: bytes, endOffset: offset, endPosition: position } = led.writer.log;",
   }),
-  failedUploadSkipped: bug("rule 3: a piece counts only after a good answer", "that is refused", {
-    file: PLANNER,
-    from: "      if (isDone) {",
-    to: `this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
+  failedUploadSkipped: bug(
+    "rule 3: a chunk counts as uploaded only after a successful response",
+    "the fault refused",
+    {
+      file: PLANNER,
+      from: "      if (isDone) {",
+      to: `this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
       if (isDone) {`,
-  }),
-  offloadedWithoutCheck: bug("rule 4: a local copy goes only after a fresh look", "Rule 4:", {
-    file: "server/features/backup/tiers.ts",
-    from: "    const { sha256 } = segment;",
-    to: `if (segment.stored) return await this.#propose({ kind: "offloadSegments", folder }, due);
+    },
+  ),
+  offloadedWithoutCheck: bug(
+    "rule 4: a local copy is deleted only after a fresh check of its object",
+    "Rule 4:",
+    {
+      file: "server/features/backup/tiers.ts",
+      from: "    const { sha256 } = segment;",
+      to: `if (segment.stored) return await this.#propose({ kind: "offloadSegments", folder }, due);
       const { sha256 } = segment;`,
-  }),
+    },
+  ),
   producersOffloaded: bug("rule 5: appends never need the bucket", "Rule 5:", {
     file: "server/metadata/stored.ts",
     from: "  return segment.number === producersSegment ||",
     to:
       "  if (segment.count !== null) return false;\n  return segment.number === producersSegment ||",
   }),
-  timeoutCountsAsDone: bug("rule 6: after a timeout the object is compared", "that is cut", {
+  timeoutCountsAsDone: bug("rule 6: after a timeout the object is compared", "the fault cut", {
     file: UPLOADER,
     from: "found = mayBeThere ? await this.#findExisting(name, options) : null;",
     to: "found = mayBeThere ? own : null;",
   }),
-  otherBytesAccepted: bug("rule 6: … and after a 412", "Rule 6:", {
+  otherBytesAccepted: bug("rule 6: after status 412 the object is compared", "Rule 6:", {
     file: UPLOADER,
     from: "if (isSameObject(found, expected)) return expected;",
     to: "if (expected.lengthBytes >= 0) return expected;",
   }),
-  sweptByNewestMetadata: bug("rule 7: the sweep goes by the oldest metadata", "Rule 7", {
+  sweptByNewestMetadata: bug("rule 7: the sweep uses the oldest retained metadata", "Rule 7", {
     file: SWEEP,
     from: "id !== null && await oldest.isGone(id)",
     to: "id !== null && this.#context.metadata.state.isGone(id)",
   }),
-  tailsSweptByNewestMetadata: bug("rule 7: … for tails, too", "Rule 7", {
-    file: SWEEP,
-    from: "await this.#deleteTails(oldest);",
-    to: "await this.#deleteTails(new FoldedLogs(this.#context, this.#context.metadata.state));",
-  }),
-  unknownObjectsSwept: bug("rule 7: … and what that doesn't know isn't gone", "Rule 7", {
-    file: SWEEP,
-    from: "id !== null && await oldest.isGone(id)",
-    to: "id !== null && infoOf(oldest.state, id) === undefined",
-  }),
+  tailsSweptByNewestMetadata: bug(
+    "rule 7: the sweep of tail objects uses the oldest retained metadata",
+    "Rule 7",
+    {
+      file: SWEEP,
+      from: "await this.#deleteTails(oldest);",
+      to: "await this.#deleteTails(new FoldedLogs(this.#context, this.#context.metadata.state));",
+    },
+  ),
+  unknownObjectsSwept: bug(
+    "rule 7: objects that are newer than that metadata are not obsolete",
+    "Rule 7",
+    {
+      file: SWEEP,
+      from: "id !== null && await oldest.isGone(id)",
+      to: "id !== null && infoOf(oldest.state, id) === undefined",
+    },
+  ),
   sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
     file: "server/features/backup/restore/restore.ts",
     from: "if (ids.tag !== old.tag) return ids;",
     to: "identity.clusterId = plan.backup.clusterId;\n    return ids;",
   }),
-  noNumbersSkipped: bug("rule 8: … and skips the numbers that clients may know", "Rule 8", {
-    file: PLAN,
-    from: "export const SKIPPED_SEGMENTS = 1000;",
-    to: "export const SKIPPED_SEGMENTS = 1;",
-  }),
-  compactedCountsAsStored: bug("rule 9: a log is stored only in its own generation", "Rule 9:", {
+  noNumbersSkipped: bug(
+    "rule 8: a restored cluster skips the numbers that clients may have seen",
+    "Rule 8",
+    {
+      file: PLAN,
+      from: "export const SKIPPED_SEGMENTS = 1000;",
+      to: "export const SKIPPED_SEGMENTS = 1;",
+    },
+  ),
+  compactedCountsAsStored: bug("rule 9: an upload counts only for its own generation", "Rule 9:", {
     file: "server/metadata/rewrites.ts",
     from:
       "    stored: command.object?.folder ?? null,\n    sha256: command.object?.sha256 ?? null,",
     to: "",
   }),
-  cursorBehindEnd: bug("rule 10: a restored cursor never points behind the end", "Rule 10:", {
+  cursorBehindEnd: bug("rule 10: a restored offset never exceeds the high watermark", "Rule 10:", {
     file: COORDINATOR,
     from: "offset: Math.min(offset, end)",
     to: "offset",
   }),
   errorInSuccessIgnored: {
-    ...bug("rule 11: a success can be an error", "", {
+    ...bug("rule 11: a response with a success status can contain an error", "", {
       file: "world/real/s3/client.ts",
       from: "  const isGood = status >= 200 && status < 300;",
       to: "  const isGood = status >= 200 && status < 300;\n  if (isGood) return null;",
     }),
-    // The simulated bucket stands in for this code.
+    // The simulated bucket replaces this code.
     test: { file: "world/real/s3/store_test.ts", filter: "(rule 11)" },
   },
   deniedCountsAsMissing: {
-    ...bug("S3: a 403 means missing only if a list lacks the object", "", {
+    ...bug("S3: status 403 means missing only if a listing omits the object", "", {
       file: "world/real/s3/store.ts",
       from: "(error.status === 403 && !isListed)",
       to: "error.status === 403",
@@ -149,19 +169,23 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   claimNotListed: restorableBug(
-    "rule 12: … and is checked after it is written",
-    "claim at the same time",
+    "rule 12: a claim is checked after it is written",
+    "claim the backup concurrently",
     {
       file: CLAIMS,
       from: "claim));\n    await this.mustOwnFolder();",
       to: "claim));",
     },
   ),
-  claimsAreCounters: restorableBug("rule 12: … and has a random token", "claim at the same time", {
-    file: CLAIMS,
-    from: 'random.uuid().replaceAll("-", "").slice(-16)',
-    to: "`${claimCount}`",
-  }),
+  claimsAreCounters: restorableBug(
+    "rule 12: a claim has a random token",
+    "claim the backup concurrently",
+    {
+      file: CLAIMS,
+      from: 'random.uuid().replaceAll("-", "").slice(-16)',
+      to: "`${claimCount}`",
+    },
+  ),
   conflictForgotten: restorableBug(
     "rule 12: a conflict survives a restart",
     "a clone that starts first",
@@ -173,7 +197,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   otherClusterGoesOn: restorableBug(
-    "rule 12: … and stops both clusters",
+    "rule 12: a conflict stops the backups of both clusters",
     "a clone that starts first",
     {
       file: CLAIMS,
@@ -182,7 +206,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   offloadedInConflict: restorableBug(
-    "rule 12: … and their offloading",
+    "rule 12: a conflict stops offloading",
     "a conflict offloads nothing",
     {
       file: "server/features/backup/tiers.ts",
@@ -191,7 +215,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   compactionIgnoresClaims: restorableBug(
-    "rule 12: … and their compaction",
+    "rule 12: a conflict stops the uploads of compaction",
     "compaction of a clone",
     {
       file: "server/features/backup/new_log_upload.ts",
@@ -200,7 +224,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   batchIgnoresConflict: {
-    ...bug("rule 12: … and their batches of deletions", "", {
+    ...bug("rule 12: a conflict stops batch deletes", "", {
       file: "server/features/backup/deletions.ts",
       from: "      await this.#mustBeAllowed();\n",
       to: "",
@@ -208,7 +232,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     test: { file: "server/features/backup/deletions_test.ts", filter: "no longer allowed" },
   },
   batchNotSent: {
-    ...bug("rule 7: a step of the sweep ends with its deletions", "", {
+    ...bug("rule 7: each step of the sweep flushes its deletions", "", {
       file: SWEEP,
       from: ".finally(() => this.#deletions.flush())",
       to: "",
@@ -216,18 +240,22 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     test: { file: "tests/sim/backup_test.ts", filter: "deletes in batches" },
   },
   unconfirmedKeyCounts: {
-    ...bug("rule 7: … and the store confirms each", "", {
+    ...bug("rule 7: the object store confirms each deletion", "", {
       file: "world/real/s3/deleter.ts",
       from: "left = keys.filter((key) => !deleted.has(key));",
       to: "left = deleted.size > 0 ? [] : keys;",
     }),
     test: { file: "world/real/s3/features_test.ts", filter: "doesn't confirm" },
   },
-  oldFolderStaysOpen: restorableBug("rule 12: a move closes the old folder", "after a move", {
-    file: CLAIMS,
-    from: "for (const old of unclosed)",
-    to: "for (const old of [])",
-  }),
+  oldFolderStaysOpen: restorableBug(
+    "rule 12: moving the backup closes the old prefix",
+    "a clone does not sweep",
+    {
+      file: CLAIMS,
+      from: "for (const old of unclosed)",
+      to: "for (const old of [])",
+    },
+  ),
   newestNotChecked: restorableBug(
     "rule 13: each cycle checks the newest restore point",
     "an emptied bucket",
@@ -238,7 +266,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   tailsNotVerified: restorableBug(
-    "rule 13: the verification finds gaps",
+    "rule 13: verification detects gaps",
     "tail/minutes/ is deleted",
     {
       file: INSPECTION,
@@ -248,29 +276,33 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   repairTrustsChecksum: restorableBug(
     "rule 13: a repair reads the blocks back",
-    "a repair doesn't accept",
+    "a repair does not trust",
     {
       file: "server/features/backup/object_check.ts",
       from: "if (!readsBlocks && await hasMatchingChecksum(",
       to: "if (await hasMatchingChecksum(",
     },
   ),
-  sampleNotRead: restorableBug("rule 13: … and changed bytes", "segments/ is changed", {
-    file: INSPECTION,
-    from: "    await this.#readSample(sample);",
-    to: "",
-  }),
+  sampleNotRead: restorableBug(
+    "rule 13: verification detects modified bytes",
+    "segments/ is changed",
+    {
+      file: INSPECTION,
+      from: "    await this.#readSample(sample);",
+      to: "",
+    },
+  ),
   segmentsNotVerified: {
-    ...bug("rule 13: … and lost segments", "", {
+    ...bug("rule 13: verification detects missing segments", "", {
       file: INSPECTION,
       from: "    await this.#findStored(listed, findings);",
       to: "",
     }),
-    test: { file: "tests/sim/bucket/corruption_test.ts", filter: "Random damage" },
+    test: { file: "tests/sim/bucket/corruption_test.ts", filter: "Random bucket corruption" },
   },
   repairNotVerified: restorableBug(
-    "rule 13: only a verification ends known damage",
-    "rolled back",
+    "rule 13: only a verification clears known corruption",
+    "rolled-back bucket",
     {
       file: "server/features/backup/verifier.ts",
       from: "      return await this.#repair(findings)",
@@ -282,7 +314,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "this.#sweeper.maybeFreeSpace();",
     to: "this.#sweeper.maybeSweep();",
   }),
-  cursorsAskedLast: bug("M1: the topic of cursors answers before the messages", "M1 and M3", {
+  cursorsAskedLast: bug("M1: the offsets topic is surveyed before the messages", "M1 and M3", {
     file: SURVEY,
     from: `    await this.#runPass(others, "second", LATER_STEP_MS);`,
     to: `await this.#runPass(others, "second", LATER_STEP_MS);
@@ -291,7 +323,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       await this.#runPass([cursors], "second", LATER_STEP_MS);
       cursors.first = cursors.second;`,
   }),
-  queuesBySecondPass: bug("M1: … and so do queues", "M1: a queue", {
+  queuesBySecondPass: bug("M1: queues are surveyed before the messages", "M1: a queue", {
     file: PLAN,
     from: "const { first, firstSegment, second } = surveyed",
     to: "const { second: first, firstSegment, second } = surveyed",
@@ -305,61 +337,77 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    await this.#confirm();\n    const snapshot =",
     to: "    const snapshot =",
   }),
-  unknownCommitStays: bug("M3: no commit that the topic of cursors doesn't know", "M3: a commit", {
-    file: PLAN,
-    from: "  await truncateUnknownCommits(partitions, { coordinator, records });",
-    to: "",
-  }),
-  decidedCommitAborted: bug("M3: … what is open ends as that says", "M3: what is open", {
-    file: CLOSING,
-    from: "isCommit: isCommitted(open.transaction)",
-    to: "isCommit: false",
-  }),
-  transactionStaysOpen: bug("M3: … and nothing stays open", "M3: what is open", {
-    file: CLOSING,
-    from: "of [...table?.openTransactions() ?? []]) {",
-    to: "of []) {",
-  }),
+  unknownCommitStays: bug(
+    "M3: no commit is restored that the offsets topic lacks",
+    "M3: a commit",
+    {
+      file: PLAN,
+      from: "  await truncateUnknownCommits(partitions, { coordinator, records });",
+      to: "",
+    },
+  ),
+  decidedCommitAborted: bug(
+    "M3: open transactions complete as the offsets topic records",
+    "M3: open transactions",
+    {
+      file: CLOSING,
+      from: "isCommit: isCommitted(open.transaction)",
+      to: "isCommit: false",
+    },
+  ),
+  transactionStaysOpen: bug(
+    "M3: no transaction stays open after a restore",
+    "M3: open transactions",
+    {
+      file: CLOSING,
+      from: "of [...table?.openTransactions() ?? []]) {",
+      to: "of []) {",
+    },
+  ),
   restorePointBeforeUploads: bug(
-    "M4: all that a moment names is in the bucket",
-    "that is refused",
+    "M4: all data that a restore point references is uploaded",
+    "the fault refused",
     {
       file: PLANNER,
       from: "failed ??= upload;",
       to: "failed = undefined;",
     },
   ),
-  roundWithoutEnd: bug("M5: a round ends within an hour", "M5:", {
+  roundWithoutEnd: bug("M5: a backup cycle ends within an hour", "M5:", {
     file: PLANNER,
     from: "- startMs > this.#context.cycleMsMax;",
     to: "- startMs > Infinity;",
   }),
-  newerFormRestored: bug("M6: segments come back as they were before step 1", "M6: compaction", {
+  newerFormRestored: bug("M6: segments are restored as they were before step 1", "M6: compaction", {
     file: PLANNER,
     from: "indexBefore: survey.indexBefore,",
     to: "indexBefore: this.#context.machine.index,",
   }),
-  neededTailSwept: bug("M6: … and their tails stay while a moment needs them", "Rule 7", {
+  neededTailSwept: bug("M6: tail objects are retained while a restore point needs them", "Rule 7", {
     file: SWEEP,
     from: "if (await this.#lengthOf(chunk) < Math.min(chunk.to, sealedLength ?? Infinity)) return;",
     to: "",
   }),
-  timeOfPlanner: bug("M7: times are the bucket's", "M7:", {
+  timeOfPlanner: bug("M7: timestamps come from the object store", "M7:", {
     file: PLANNER,
     from: "const reportedMs = await this.#bucketMs();",
     to: "const reportedMs = Math.floor(clock.wallMs());",
   }),
-  timeOfFailedRestorePoint: bug("M7: … and each moment's is a later one", "After a failed moment", {
-    file: PLANNER,
-    from: "    this.#triedMs = timeMs;\n",
-    to: "",
-  }),
-  segmentsAgeInBucket: bug("M8: ages stand still until the restore", "M8:", {
+  timeOfFailedRestorePoint: bug(
+    "M7: timestamps of restore points strictly increase",
+    "After a failed restore point",
+    {
+      file: PLANNER,
+      from: "    this.#triedMs = timeMs;\n",
+      to: "",
+    },
+  ),
+  segmentsAgeInBucket: bug("M8: segments don't age between backup and restore", "M8:", {
     file: PARTITION,
     from: "sealedMs: later(segment.sealedMs)",
     to: "sealedMs: segment.sealedMs",
   }),
-  groupsAgeInBucket: bug("M8: … also those of groups", "M8:", {
+  groupsAgeInBucket: bug("M8: groups don't age between backup and restore", "M8:", {
     file: COORDINATOR,
     from: "{ ...commitMetadata, committedMs: wallMs }",
     to: "commitMetadata",
@@ -370,7 +418,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       "    saved.producer = { producerId: now.newProducerId(), epoch: 0 };\n    saved.previous = null;\n    this.#touch(now);",
     to: "    saved.previous = null;\n    this.#touch(now);",
   }),
-  gapRefused: bug("M9: … and a known producer may leave a gap", "Rule 8", {
+  gapRefused: bug("M9: a restored producer may leave a sequence gap", "Rule 8", {
     file: CLOSING,
     from: "    table.allowGaps();",
     to: "",

@@ -1,5 +1,5 @@
 /**
- * Plants a bug in a copy of the repository, and runs simulations there until one of them finds it.
+ * Plants a bug in a copy of the repository, and runs simulations there until one of them detects it.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { type Edit, PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
 import { V8_FLAGS } from "./parallel_seeds.ts";
 
-/** The folders that a simulation needs. */
+/** The directories that a simulation needs. */
 const COPIED = [
   "cli",
   "world",
@@ -24,29 +24,27 @@ const ROOT_FILES = ["deno.json", "deno.lock"] as const;
 /** The result of the search for one planted bug. */
 export interface PlantedBugFinding {
   name: string;
-  /**
-   * The first step that violates the specification. If the search was not `outside`, the first failure of any kind.
-   */
-  inside: Sighting | null;
+  /** The first step that violates the specification. If the search was not `outside`, the first failure of any kind. */
+  inside: Detection | null;
   /** The first failure that was found without the specification. */
-  outside: Sighting | null;
-  /** Whether the bug was found in every way that it must be, within the seeds that planted_bugs.ts allows. */
+  outside: Detection | null;
+  /** Whether the bug was detected in every required way, within the seed limit from planted_bugs.ts. */
   isFound: boolean;
   /** The simulation's output. */
   report: string;
 }
 
 /** A seed, and the first line of its failure. */
-export interface Sighting {
+export interface Detection {
   seed: number;
   why: string;
 }
 
-/** How to search for a planted bug. */
+/** Options of the search for a planted bug. */
 export interface SearchOptions {
-  /** Search from seed 1 to this one, with the specification and without it, whatever planted_bugs.ts says. */
+  /** Searches from seed 1 to this seed, with and without the specification. Overrides planted_bugs.ts. */
   seedsMax?: number;
-  /** Search without the specification, too, even if that takes long. */
+  /** Also searches without the specification, even if that is slow. */
   isThorough?: boolean;
 }
 
@@ -63,7 +61,7 @@ export class RepositoryCopy implements AsyncDisposable {
     this.#copy = copy;
   }
 
-  /** Copies the source files below `root` into a temporary folder. */
+  /** Copies the source files below `root` into a temporary directory. */
   static async of(root: string): Promise<RepositoryCopy> {
     const copy = await Deno.makeTempDir({ prefix: "walrus-bug-" });
     for (const folder of COPIED) await copyFolder(`${root}/${folder}`, `${copy}/${folder}`);
@@ -120,15 +118,15 @@ async function search(
   const { success, stdout, stderr } = await command.output();
   const decoder = new TextDecoder();
   const report = decoder.decode(stdout) + decoder.decode(stderr);
-  const failed = sightingIn(report, "failed");
+  const failed = detectionIn(report, "failed");
   if (!success && !failed) throw new Error(`The bug ${name} can't be run:\n${report}`);
-  const inside = isOutside ? sightingIn(report, "refused") : failed;
+  const inside = isOutside ? detectionIn(report, "refused") : failed;
   const outside = isOutside ? failed : null;
   const isFound = (needsOutside ? outside : inside ?? outside) !== null;
   return { name, inside, outside, isFound, report };
 }
 
-/** The simulations of single parts, and their arguments for so many seeds. */
+/** The command lines of the component simulations, for a given number of seeds. */
 const PARTS = {
   store: (seeds: number) => ["tests/sim/storage/main.ts", "1", `${seeds}`, "--failing-disk"],
   raft: (
@@ -162,13 +160,13 @@ async function findByTest(
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env: { NO_COLOR: "1" } });
   const { stdout, stderr } = await command.output();
   const report = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
-  // It is suppressed if the cleanup fails, too.
+  // The assertion error is wrapped in a SuppressedError if the cleanup also fails.
   const why = /^(?:error|Caused by): ((?:Assertion|Suppressed)Error.*)$/m.exec(report)?.[1];
   const outside = why === undefined ? null : { seed: 0, why };
   return { name, inside: null, outside, isFound: outside !== null, report };
 }
 
-function sightingIn(report: string, what: "refused" | "failed"): Sighting | null {
+function detectionIn(report: string, what: "refused" | "failed"): Detection | null {
   const found = new RegExp(`^seed (\\d+) ${what}:\\n {2}(.*)$`, "m").exec(report);
   return found && { seed: Number(found[1]), why: found[2]! };
 }

@@ -1,9 +1,9 @@
 /**
- * Planted bugs. Each one breaks a rule in a copy of the product's code, and the simulation has to find it. This proves
- * that the simulation checks the rule.
+ * Planted bugs (mutation testing). Each one breaks a rule in a copy of the source code, and the simulation must detect
+ * it. This proves that the simulation checks the rule.
  *
- * An edit names the line that implements the rule. If that line has changed, the bug can't be planted, and a test
- * fails. Check that the product still keeps the rule, and name its new line here.
+ * An edit quotes the line that implements the rule. If that line changes, the bug can't be planted, and a test fails.
+ * Verify that the code still follows the rule, and quote the new line here.
  *
  * @module
  */
@@ -35,41 +35,44 @@ import type { ScenarioName } from "./simulation.ts";
 
 /** One planted bug. */
 export interface PlantedBug {
-  /** The rule of spec/DESIGN.md that the bug breaks. */
+  /** The design rule that the bug breaks (docs/internals/). */
   readonly rule: string;
   readonly edits: readonly Edit[];
   /**
-   * The scenario in which the search runs. `null`: the seed draws one. `store`: single stores on failing disks
-   * (`tests/sim/storage/`), since a cluster hides the bug. `raft`: groups without anything else (`tests/sim/raft/`).
-   * `gaps`: offsets without a message (`gaps.ts`). `failovers`: one `situation` of `failovers.ts`.
+   * The scenario of the search. If `null`, the seed selects one. Special values:
+   *
+   * - `store`: single log stores on failing disks (`tests/sim/storage/`), for bugs that replication masks.
+   * - `raft`: standalone Raft groups (`tests/sim/raft/`).
+   * - `gaps`: offsets without a message (`gaps.ts`).
+   * - `failovers`: one `situation` of `failovers.ts`.
    */
   readonly scenario: ScenarioName | "store" | "raft" | "gaps" | "failovers" | null;
   readonly situation?: SituationName;
-  /** For a schedule that random faults rarely make: the test that makes it, and must fail. Then no seed is run. */
+  /** A directed test that must fail, for a schedule that random faults rarely produce. If it is set, no seed is run. */
   readonly test?: { readonly file: string; readonly filter: string };
   /**
-   * The search must find the bug within so many seeds. Default: {@link SEEDS_MAX}. Only the simulations of single parts need
-   * another bound.
+   * Maximum number of seeds to detect the bug. Default: {@link SEEDS_MAX}. Only component simulations need another
+   * limit.
    */
   readonly seedsMax?: number;
-  /** For `raft`: the seed at which the search begins. */
+  /** For `raft`: the first seed of the search. */
   readonly firstSeed?: number;
   /**
-   * Whether the search must also find the bug without the specification: only by what clients were told, the replicas, and
-   * the recovery after the faults. `byHand`: only with `--bug all --outside`, since it takes more seeds than a test has time
-   * for. `null`: it doesn't find the bug. Absent: not required.
+   * Whether the search must also detect the bug without the specification, using only client responses, replicas, and
+   * the recovery after the faults. `byHand`: only with `--bug all --outside`, because it needs too many seeds for a
+   * test. `null`: such a search doesn't detect the bug. Absent: not required.
    */
   readonly outside?: "always" | "byHand" | null;
 }
 
 /**
- * Each change of the product changes which seeds find a bug. A search ends at the first one, so a large bound costs nothing
- * while the bug is found. A bug that one seed in ten finds is missed by 200 seeds once in a billion changes. Give a rarer
- * bug a `test`: its search would be slow.
+ * Default seed limit. Every code change alters which seeds detect a bug. A search stops at the first such seed, so a
+ * high limit costs nothing while the bug is detected. If one seed in ten detects a bug, 200 seeds miss it once in a
+ * billion changes. Give a rarer bug a `test`, because its search would be slow.
  */
 export const SEEDS_MAX = 200;
 
-/** Replaces a text that occurs exactly once in a file. */
+/** Replaces a string that occurs exactly once in a file. */
 export interface Edit {
   readonly file: string;
   readonly from: string;
@@ -84,7 +87,7 @@ const PARTITION_QUEUE = "server/partitions/append/partition_queue.ts";
 const PENDING_APPEND = "server/partitions/append/pending_append.ts";
 const TRACKER = "server/replication/leader/commit_tracker.ts";
 
-/** A disk that has failed a sync takes no changes any more, which hides what a store would do wrong then. */
+/** The simulated disk rejects all changes after a failed sync, which would mask store bugs. This edit disables that. */
 const FORGETFUL_DISK: Edit = {
   file: "tests/sim/world/sim_disk.ts",
   from: "if (this.#failedSync !== null) throw this.#failedSync;",
@@ -115,7 +118,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_ERASURE_BUGS,
   ...PLANTED_APPEND_BUGS,
   fenceNotDurable: {
-    rule: "a replica makes the fence durable before it answers",
+    rule: "a replica makes the fence durable before it responds",
     edits: [{
       file: REPLICAS,
       from: "    await durable;\n    const replica = this.#replicaOf(target);",
@@ -130,16 +133,16 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "byHand",
   },
   cutShortWriterCommits: {
-    rule: "no entry is acknowledged after the count was taken",
+    rule: "no message is acknowledged after the sealed length is chosen",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "    this.#isCutShort = true;\n    this.#tracker.finish();\n",
-      to: "    this.#isCutShort = true;\n",
+      from: "    this.#isSealedEarly = true;\n    this.#tracker.finish();\n",
+      to: "    this.#isSealedEarly = true;\n",
     }],
     scenario: "stalledDisks",
   },
   fencedReplicaAcknowledges: {
-    rule: "a fenced replica refuses the writer",
+    rule: "a fenced replica rejects the leader's appends",
     edits: [{
       file: REPLICAS,
       from: "this.#isCertain(target, name) && !fences.has(target, name);",
@@ -155,7 +158,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "this.#isCertain(target, name) && !fences.has(target, name);",
       to: "!fences.has(target, name);",
     }, {
-      // Otherwise a restarted node refuses, since it knows that the seal has begun.
+      // Otherwise a restarted node rejects the append, because its metadata shows that the seal has started.
       file: "server/replication/follower/replicas.ts",
       from: "info.number === target.segment && !info.isSealing &&",
       to: "info.number === target.segment &&",
@@ -164,7 +167,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: null,
   },
   fencesRestOnLeases: {
-    rule: "safety never rests on leases or on any clock, but on fences",
+    rule: "safety depends on fences, never on leases or clocks",
     edits: [{
       file: REPLICAS,
       from: "    const durable = this.#parts.fences.add(target);",
@@ -174,7 +177,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "byHand",
   },
   acknowledgedBeforeDurable: {
-    rule: "an entry is committed when it is durable on a majority, and not before",
+    rule: "a message is committed only when it is durable on a majority",
     edits: [{
       file: "server/replication/follower/replica.ts",
       from: "    log.appendFor(append, fresh);\n",
@@ -192,7 +195,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "always",
   },
   absentFileCut: {
-    rule: "a store without one of its files does not open, and changes nothing",
+    rule: "a log store with a missing file does not open, and changes nothing",
     edits: [{
       file: "storage/recovery/recovery.ts",
       from: "if (this.missing.length > 0 && !this.#world.isReadOnly) {",
@@ -212,18 +215,19 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         return this.#store.disk.commit([], files);
       });`,
     }, FORGETFUL_DISK],
-    // One seed of `blackouts` in 25 finds it: what a failed sync has lost is mostly written again before the next power loss.
+    // One in 25 `blackouts` seeds detects it, because data lost by a failed sync is usually rewritten before the next
+    // power loss.
     scenario: null,
     test: { file: "storage/log_store_faults_test.ts", filter: "after a failed sync" },
   },
   checkpointAfterFailedSync: {
-    rule: "a store that has failed writes no checkpoint",
+    rule: "a failed log store writes no checkpoint",
     edits: [{
       file: "storage/writing/checkpoint_writer.ts",
       from: "    this.#mustNotHaveFailed();\n",
       to: "",
     }, {
-      // A descriptor that is opened now is told nothing of the writes that were lost before.
+      // A newly opened descriptor doesn't report earlier lost writes.
       file: "tests/sim/world/sim_disk.ts",
       from: "this.#mustSync(file as SimFile, (file as SimFile).second);",
       to: "this.#mustSync(file as SimFile, (file as SimFile).inode.openDescriptor());",
@@ -232,7 +236,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 300,
   },
   countFromAnyOne: {
-    rule: "R − W + 1 certain answers before a count is taken",
+    rule: "recovery needs R − W + 1 certain replicas to choose the sealed length",
     edits: [{
       file: RECOVERY,
       from: "return replicas - majorityOf(replicas) + 1;",
@@ -242,20 +246,20 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "byHand",
   },
   countFromTheFirst: {
-    rule: "the count is the largest length among the fenced replicas",
+    rule: "the sealed length is the maximum length of the fenced replicas",
     edits: [{
       file: RECOVERY,
-      from: "answer.length > longest.length",
-      to: "answer.length < longest.length",
+      from: "response.length > longest.length",
+      to: "response.length < longest.length",
     }],
     scenario: "laggingReplicas",
     outside: "always",
   },
   uncertainCounts: {
-    rule: "an uncertain replica gives data but not a vote",
+    rule: "an uncertain replica provides data, but doesn't count toward the quorum",
     edits: [{
       file: RECOVERY,
-      from: "if (answer.isCertain) certain++;",
+      from: "if (response.isCertain) certain++;",
       to: "certain++;",
     }],
     scenario: "forgottenWrites",
@@ -271,16 +275,15 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       },
       {
         file: "server/replication/leader/open_segment.ts",
-        from:
-          `assert(log.endPosition === 0 || info.replicas.length === 1, "a shared segment begins empty");`,
-        to: "",
+        from: "log.endPosition === 0 || info.replicas.length === 1,",
+        to: "true,",
       },
     ],
     scenario: null,
     outside: "always",
   },
   sealedTwice: {
-    rule: "SealSegment expects the state of the segment that it names",
+    rule: "SealSegment applies only to a segment in the expected state",
     edits: [{
       file: "server/metadata/state.ts",
       from: "    if (segment.count === null) return segment;\n",
@@ -290,7 +293,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "byHand",
   },
   acknowledgedBeforeMajority: {
-    rule: "an entry is committed when a majority of the replica set has it durable",
+    rule: "a message is committed when it is durable on a majority of the replica set",
     edits: [{
       file: TRACKER,
       from: "position : majorityValue(durable);",
@@ -300,7 +303,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "always",
   },
   acknowledgedAfterCount: {
-    rule: "no entry is acknowledged in a segment after its count was taken",
+    rule: "a segment acknowledges no message after its sealed length is chosen",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
       from: "  mustAccept(): void {\n    if (this.#isClosed) {",
@@ -310,7 +313,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "always",
   },
   tailNotCut: {
-    rule: "a replica that holds more than the sealed count cuts it",
+    rule: "a replica truncates records beyond the sealed length",
     edits: [{
       file: "server/replication/follower/replica.ts",
       from: "if (this.#log === undefined || this.#log.endPosition <= position) return;",
@@ -320,7 +323,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "always",
   },
   cursorMovesFirst: {
-    rule: "a cursor's move is appended only after the entries before it were read",
+    rule: "the shared cursor advances only after the messages before it are read",
     edits: [{
       file: "server/replication/leader/shared_cursor.ts",
       from: "const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });",
@@ -337,10 +340,10 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "byHand",
   },
   cursorForgotten: {
-    rule: "cursors are carried across a recovery by their last control record",
+    rule: "recovery restores the shared cursor from its last control record",
     edits: [{
       file: RECOVERY,
-      from: "const cursor = newestCursor(decision.answers) ?? partition.cursor;",
+      from: "const cursor = newestCursor(decision.responses) ?? partition.cursor;",
       to: "const cursor = partition.cursor;",
     }],
     scenario: null,
@@ -357,7 +360,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "always",
   },
   wipedDiskAccepted: {
-    rule: "a node id that comes back with another incarnation is refused",
+    rule: "a node id that returns with a different incarnation is rejected",
     edits: [{
       file: "server/metadata/state.ts",
       from: "    if (known && known.incarnation !== node.incarnation) {",
@@ -371,18 +374,18 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     outside: "always",
   },
   batchDivided: {
-    rule: "a batch is whole in one segment, or not there",
+    rule: "a batch is appended atomically to one segment",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "  appendWhole(caller: AppendWaiter, batch: RecordBatch): void {\n",
-      to: `  appendWhole(caller: AppendWaiter, batch: RecordBatch): void {
+      from: "  appendAtomically(caller: AppendWaiter, batch: RecordBatch): void {\n",
+      to: `  appendAtomically(caller: AppendWaiter, batch: RecordBatch): void {
     const room = Math.max(1, this.#entriesMax - this.log.endOffset);
     const first = new RecordReader(batch.bytes);
     if (first.next() && first.positions > room) {
       const values = [...readMessages(first.payload())].slice(0, room).map(({ value }) => value!);
       const encoder = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
       const part = encoder.pack(values, first.largestTimestampMs);
-      this.appendWhole({ resolve() {}, reject() {} }, part);
+      this.appendAtomically({ resolve() {}, reject() {} }, part);
       return caller.reject(new SegmentClosedError("the segment is full"));
     }
 `,
@@ -395,16 +398,16 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "batches",
   },
   appendOffsetWrong: {
-    rule: "the answer to a batch is the offset of its first entry, through other nodes too",
+    rule: "an append returns the batch's base offset, even if it is forwarded",
     edits: [{
       file: PENDING_APPEND,
-      from: 'if (typeof answer === "number") waiter.resolve(answer);',
-      to: 'if (typeof answer === "number") waiter.resolve(answers[0] as number);',
+      from: 'if (typeof result === "number") waiter.resolve(result);',
+      to: 'if (typeof result === "number") waiter.resolve(results[0] as number);',
     }],
     scenario: "batches",
   },
   fetchUncommitted: {
-    rule: "only committed entries are read by their offset",
+    rule: "a fetch returns only committed messages",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
       from: "    return this.#tracker.doneOffset;",
@@ -425,7 +428,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "laggingReplicas",
   },
   trimUndone: {
-    rule: "what was trimmed stays trimmed",
+    rule: "trimmed messages never reappear",
     edits: [{
       file: "server/metadata/state.ts",
       from: "    partition.segments.splice(0, goes);\n",
@@ -447,7 +450,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "if (info === undefined) return foldedRangeOf(partition, segment) === undefined;",
       to: "if (segment > 0) return segment < partition.topicEpoch;",
     }, {
-      // The checker uses the product's function, so it needs its own here.
+      // The checker uses the edited function, so it needs a correct copy here.
       file: "tests/sim/replicas_checker.ts",
       from: "if (target !== null && state.isGone(target)) return",
       to:
@@ -456,7 +459,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "trims",
   },
   trimmedTooMuch: {
-    rule: "a topic keeps what it has promised to keep",
+    rule: "a topic retains all messages within its retention limits",
     edits: [{
       file: "server/replication/leader/retention.ts",
       from: "messagesLeft >= (entries ?? 0)",
@@ -465,7 +468,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "retention",
   },
   cursorLeftBehind: {
-    rule: "the cursor is carried past what was trimmed",
+    rule: "the shared cursor skips trimmed messages",
     edits: [{
       file: "server/replication/leader/shared_cursor.ts",
       from: "Math.max(this.#next, this.#firstOffset());",
@@ -479,7 +482,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "trims",
   },
   numberUsedAgain: {
-    rule: "the number of a segment is never used twice: nothing of a deleted topic is seen again",
+    rule: "a segment number is never reused, so data of a deleted topic never reappears",
     edits: [{
       file: "server/metadata/state.ts",
       from: "return Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);",
@@ -488,7 +491,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "recreations",
   },
   reusedPartition: {
-    rule: "a topic's new partitions have new segment numbers, whatever the old ones had",
+    rule: "the partitions of a recreated topic never reuse segment numbers",
     edits: [{
       file: "server/metadata/state.ts",
       from: "last = Math.max(last, openSegmentOf(partition).number);",
@@ -497,7 +500,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "partitions",
   },
   batchesOvertake: {
-    rule: "what one connection sends to one partition enters the log in that order",
+    rule: "batches from one connection to one partition are appended in order",
     edits: [{
       file: PARTITION_QUEUE,
       from: "if (this.#inFlight === null) {",
@@ -506,7 +509,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "repetitions",
   },
   earlyGroupOvertakes: {
-    rule: "a group is appended early only right behind the one before it",
+    rule: "an append starts early only directly after its predecessor",
     edits: [{
       file: PENDING_APPEND,
       from: "const led = previous.#loggedIn;",
@@ -516,21 +519,21 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "repetitions",
   },
   behindStays: {
-    rule: "if a batch is given up, so is what waits behind it",
+    rule: "if a batch fails, the batches queued after it also fail",
     edits: [{
       file: PARTITION_QUEUE,
       from: "of this.#behind.splice(0)) {",
       to: "of this.#behind.slice(this.#behind.length)) {",
     }],
-    // About one seed of `repetitions` in thirty finds it.
+    // About one in thirty `repetitions` seeds detects it.
     scenario: null,
     test: {
       file: "server/partitions/append/connection_appends_test.ts",
-      filter: "behind a batch that it gives up",
+      filter: "queued behind a failed batch",
     },
   },
   producersForgotten: {
-    rule: "whoever leads next knows each producer's last batches",
+    rule: "the next leader has each producer's last batches",
     edits: [{
       file: "server/replication/leader/inherited.ts",
       from: "if (sealed === undefined || sealed.number >= segment) return",
@@ -539,7 +542,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "repetitions",
   },
   producersBeyondSeal: {
-    rule: "what is known of producers follows from the log alone, up to the sealed length",
+    rule: "producer state is derived from the log alone, up to the sealed length",
     edits: [{
       file: "server/replication/segment/bounded_log.ts",
       from: "this.length = length;",
@@ -548,7 +551,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "lateAppends",
   },
   repetitionNotCommitted: {
-    rule: "a repetition is answered only once the first one is committed",
+    rule: "a duplicate is acknowledged only after the original is committed",
     edits: [{
       file: "server/replication/leader/batch_appender.ts",
       from: "pass(writer.allCommitted(), caller)",
@@ -557,18 +560,18 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "repetitions",
   },
   gapAccepted: {
-    rule: "a gap in a producer's sequence is refused",
+    rule: "a gap in a producer's sequence is rejected",
     edits: [{
       file: "server/replication/segment/producer_table.ts",
       from: "if (sequence === expected) return;",
       to: "if (sequence >= 0 && expected >= 0) return;",
     }],
-    // The clients of the simulation rarely send a gap.
+    // The simulated clients rarely send a sequence gap.
     scenario: null,
-    test: { file: "server/replication/segment/producer_table_test.ts", filter: "refuses a gap" },
+    test: { file: "server/replication/segment/producer_table_test.ts", filter: "rejects a gap" },
   },
   commitRoutedOn: {
-    rule: "a coordinator writes into its own segment only: what a seal refuses is not sent on",
+    rule: "a coordinator writes only to its own segment, and never forwards a rejected write",
     edits: [{
       file: SEGMENT_OWNER,
       from: "await led.appendKeyedMessages(entries);",
@@ -581,12 +584,12 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false });
       });`,
     }],
-    // A seal must refuse a commit whose coordinator then reaches the next one: random faults rarely do that.
+    // A seal must reject a commit whose coordinator can then reach its successor. Random faults rarely cause that.
     scenario: null,
-    test: { file: "tests/sim/committed_offsets_test.ts", filter: "coordinator that was cut off" },
+    test: { file: "tests/sim/committed_offsets_test.ts", filter: "isolated coordinator" },
   },
   commitNotDurable: {
-    rule: "a committed offset is as durable as a message, and is answered only then",
+    rule: "an offset commit is acknowledged only when it is as durable as a message",
     edits: [{
       file: SEGMENT_OWNER,
       from: "await led.appendKeyedMessages(entries);",
@@ -595,7 +598,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "groups",
   },
   groupsNotLoaded: {
-    rule: "a new coordinator continues with what the one before has saved",
+    rule: "a new coordinator loads the state that its predecessor persisted",
     edits: [{
       file: SEGMENT_OWNER,
       from: "if (!isContinued) {",
@@ -627,7 +630,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "groups",
   },
   oldCommitsRead: {
-    rule: "any node knows all commits that were acknowledged before the read",
+    rule: "a read on any node reflects all previously acknowledged commits",
     edits: [{
       file: "server/features/groups/offsets/committed_offsets.ts",
       from: "await this.refresh();\n    const found = new Map<string, CommittedGroupOffset>();",
@@ -643,11 +646,11 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "if (!isAllowed) throw this.#stale(member, generation);",
       to: "if (isAllowed === null) throw this.#stale(member, generation);",
     }],
-    // A member must commit late, after its partition has a new owner: few seeds of `consumerGroups` have that.
+    // A member must commit after its partition has a new owner. Few `consumerGroups` seeds have that.
     scenario: null,
     test: {
       file: "server/features/groups/consumer_group_test.ts",
-      filter: "before the old one lets go",
+      filter: "after its owner has revoked it",
     },
   },
   ...PLANTED_RAFT_BUGS,
@@ -661,7 +664,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "gaps",
   },
   gapSentToKafka: {
-    rule: "a gap is never sent to a Kafka client, in no form",
+    rule: "a gap record is never sent to a Kafka client",
     edits: [{
       file: "server/records/kafka_records.ts",
       from: "&& reader.start < reader.end) {",
@@ -674,7 +677,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "gaps",
   },
   gapReadAgain: {
-    rule: "a fetch that finds only a gap reads on behind it",
+    rule: "a fetch that finds only a gap continues after it",
     edits: [{
       file: "server/protocols/kafka/apis/fetch.ts",
       from: ": records.length === 0 && offset < next && next < visibleEnd;",

@@ -6,7 +6,7 @@ import { PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
 let copy: RepositoryCopy | undefined;
 
 for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PLANTED_BUGS)) {
-  Deno.test(`Simulated clusters find a planted bug: ${name}`, async () => {
+  Deno.test(`The simulation detects a planted bug: ${name}`, async () => {
     copy ??= await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
     const { isFound, report } = await copy.find(name);
     const { outside, rule, seedsMax = SEEDS_MAX } = PLANTED_BUGS[name]!;

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for dropped producer tables and unchanged offset commits.
+ * Planted bugs (`planted_bugs.ts`) for the eviction of producer tables, and for unchanged offset commits.
  *
  * @module
  */
@@ -15,11 +15,11 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   droppedTableNotRead: tested(
-    "the budget drops tables, never producers",
-    [APPENDER_TEST, "after its table was dropped"],
+    "the budget evicts producer tables, never producers",
+    [APPENDER_TEST, "after its table was evicted"],
     {
       file: APPENDER,
       from: "    this.#table = null;\n",
@@ -27,13 +27,13 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   tableDroppedInFlight: tested(
-    "a table stays while appends are in flight",
+    "a producer table isn't evicted while appends are in flight",
     [APPENDER_TEST, "while an append is in flight"],
     { file: APPENDER, from: "if (!isQuiescent || ", to: "if (" },
   ),
   tableDroppedInTransaction: tested(
-    "a table stays while a transaction is open",
-    [APPENDER_TEST, "keeps its table while a transaction is open"],
+    "a producer table isn't evicted while a transaction is open",
+    [APPENDER_TEST, "retains its table while a transaction is open"],
     {
       file: APPENDER,
       from: "!isQuiescent || control.transactions.firstUnstableOffset !== null",
@@ -42,7 +42,7 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   reloadAgesProducers: tested(
     "a reload makes no producer older than its last batch",
-    [APPENDER_TEST, "back to that table"],
+    [APPENDER_TEST, "backdate a replayed batch"],
     {
       file: APPENDER,
       from: "this.#isDropped ? this.#usedMs :",
@@ -50,13 +50,13 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   dropLosesTags: tested(
-    "a large table's tags are saved before it is dropped",
-    [APPENDER_TEST, "saves the users of a large table"],
+    "a large producer table's tags are persisted before its eviction",
+    [APPENDER_TEST, "saves the user tags of a large table"],
     { file: APPENDER, from: "this.#table?.unsavedTags &&", to: "this.#table && false &&" },
   ),
   skippedCommitIsNoUse: tested(
-    "each skipped commit makes its group the newest",
-    ["server/features/groups/offsets/offset_table_test.ts", "makes a name the newest"],
+    "a skipped commit marks its group as recently used",
+    ["server/features/groups/offsets/offset_table_test.ts", "most recently used without"],
     {
       file: "server/features/groups/offsets/offset_table.ts",
       from: "!.usedAt = ++this.#uses;",
@@ -65,17 +65,17 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   skippedCommitUnconfirmed: tested(
     "a majority confirms an unchanged commit",
-    [COMMIT_TEST, "coordinator that was replaced"],
+    [COMMIT_TEST, "on a stale coordinator"],
     { file: WRITER, from: "isSkipped ? this.#log.confirm()", to: "isSkipped ? Promise.resolve()" },
   ),
   commitSkippedBehindFlight: tested(
-    "an unchanged commit is written behind a commit in flight",
-    [COMMIT_TEST, "behind one that is in flight"],
+    "an unchanged commit is written if another commit is in flight",
+    [COMMIT_TEST, "another commit is in flight"],
     { file: WRITER, from: "!this.#unapplied.some(isUpdated)", to: "true" },
   ),
   commitSkippedBehindPending: tested(
     "an unchanged commit replaces a pending offset",
-    [COMMIT_TEST, "replaces a pending offset"],
+    [COMMIT_TEST, "supersedes a pending offset"],
     { file: WRITER, from: "if (known.storedAt <= pendingAt) return false;", to: "" },
   ),
 };

@@ -1,6 +1,6 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of a node that stores much: the cold list, descriptors, and the reserve. A directed
- * test finds each.
+ * Planted bugs (`planted_bugs.ts`) for large log stores: the cold list, file descriptors, and reserved space. A
+ * directed test detects each.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 const COLD_LOGS = "storage/cold/cold_logs.ts";
 const RESERVE = "storage/writing/reserve.ts";
 
-/** Makes the bugs that tests of one file find. `filter`: a part of the test's name. */
+/** Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the test's name. */
 function foundIn(file: string) {
   return (rule: string, filter: string, ...edits: Edit[]): PlantedBug => (
     { rule, edits, scenario: null, test: { file, filter }, seedsMax: 1 }
@@ -21,7 +21,7 @@ const coldBug = foundIn("storage/cold/cold_logs_test.ts");
 const reserveBug = foundIn("storage/writing/reserve_test.ts");
 const diskBug = foundIn("storage/disk/descriptor_pool_test.ts");
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   coldRecordNotDurable: coldBug(
     "C1: a cold record is durable before its checkpoint",
@@ -33,58 +33,82 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   coldRestReusedEarly: coldBug(
-    "C2: space is free only when neither checkpoint names it",
-    "gives back",
+    "C2: space is free only when neither checkpoint references it",
+    "releases the end",
     {
       file: COLD_LOGS,
-      from: "this.#retire(() => files.give(rest));",
-      to: "files.give(rest);",
+      from: "this.#retire(() => files.release(rest));",
+      to: "files.release(rest);",
     },
   ),
-  oldColdListDeletedEarly: coldBug("C2: the older checkpoint keeps its cold list", "half is dead", {
-    file: COLD_LOGS,
-    from: "const CHECKPOINTS = 2;",
-    to: "const CHECKPOINTS = 1;",
-  }),
+  oldColdListDeletedEarly: coldBug(
+    "C2: the cold list of the older checkpoint is retained",
+    "half is dead",
+    {
+      file: COLD_LOGS,
+      from: "const CHECKPOINTS = 2;",
+      to: "const CHECKPOINTS = 1;",
+    },
+  ),
   coldSpaceLooksFree: coldBug(
-    "C3: a start drops a log only if its cold record is lost for good",
-    "may come back",
+    "C3: startup drops a log only if its cold record is permanently lost",
+    "may be transient",
     {
       file: "storage/cold/found_cold_logs.ts",
       from: "(this.#isFullyRead ? DROPPED_LOGS_MAX : 0)",
       to: "(this.#isFullyRead ? DROPPED_LOGS_MAX : 64)",
     },
   ),
-  lostSpaceOfOthers: coldBug("C3: lost space is what no cold log has", "is freed and erased", {
-    file: "storage/cold/lost_space.ts",
-    from: "space.shared(file.cold)",
-    to: "space.shared(space)",
-  }),
-  deletedColdLogStays: coldBug("C4: a deleted log loses its bit at once", "is being deleted", {
-    file: COLD_LOGS,
-    from: "this.#setLive(log.cold!, false);",
-    to: "",
-  }),
-  coldCopyNotRepaired: coldBug("C3: the cold list exists twice", "is repaired", {
+  lostSpaceOfOthers: coldBug(
+    "C3: only space that no cold log owns counts as lost",
+    "is freed and erased",
+    {
+      file: "storage/cold/lost_space.ts",
+      from: "space.shared(file.cold)",
+      to: "space.shared(space)",
+    },
+  ),
+  deletedColdLogStays: coldBug(
+    "C4: deleting a log clears its cold bit immediately",
+    "is being deleted",
+    {
+      file: COLD_LOGS,
+      from: "this.#setLive(log.cold!, false);",
+      to: "",
+    },
+  ),
+  coldCopyNotRepaired: coldBug("C3: the cold list has two copies", "is repaired", {
     file: COLD_LOGS,
     from: "this.#list.damaged.size > 0",
     to: "this.#list.damaged.size < 0",
   }),
-  changedLogBecomesCold: coldBug("C4: a cold record is the log's image", "record is written", {
-    file: COLD_LOGS,
-    from: "log.changes === changes && ",
-    to: "changes >= 0 && ",
-  }),
-  coldDamageForgotten: coldBug("C4: damage thaws a cold log", "damage is in", {
-    file: "storage/reading/log_reader.ts",
-    from: "if (log.cold !== null) this.#store.thaw(log);",
-    to: "",
-  }),
-  coldAfterMark: coldBug("C4: a cold record is the log's image at the mark", "checkpoint's mark", {
-    file: COLD_LOGS,
-    from: "if (!this.#store.mark.isUnchanged(log)) return false;",
-    to: "",
-  }),
+  changedLogBecomesCold: coldBug(
+    "C4: a cold record matches the state of its log",
+    "record is written",
+    {
+      file: COLD_LOGS,
+      from: "log.changes === changes && ",
+      to: "changes >= 0 && ",
+    },
+  ),
+  coldDamageForgotten: coldBug(
+    "C4: corruption loads a cold log into memory",
+    "Corruption in a cold log",
+    {
+      file: "storage/reading/log_reader.ts",
+      from: "if (log.cold !== null) this.#store.makeWarm(log);",
+      to: "",
+    },
+  ),
+  coldAfterMark: coldBug(
+    "C4: a cold record matches the state of its log at the checkpoint mark",
+    "after the checkpoint mark",
+    {
+      file: COLD_LOGS,
+      from: "if (!this.#store.mark.isUnchanged(log)) return false;",
+      to: "",
+    },
+  ),
   staleLogBecomesCold: coldBug("C5: a log becomes cold only without stale ranges", "is erased", {
     file: COLD_LOGS,
     from: "return !file.mayBeStale(",
@@ -96,7 +120,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   reserveIgnoresCheckpoint: reserveBug(
-    "C7: the reserve has room for a checkpoint",
+    "C7: the reserved space fits a checkpoint",
     "with the checkpoint",
     {
       file: RESERVE,
@@ -104,14 +128,22 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "let written = 0;",
     },
   ),
-  coldListTakesReserve: reserveBug("C7: the cold list takes no freed reserve", "takes none", {
-    file: COLD_LOGS,
-    from: "await this.#reserve.mustBeHeld();",
-    to: "",
-  }),
-  reserveIgnoresSnapshot: reserveBug("C7: the reserve has room for a snapshot", "with the vital", {
-    file: RESERVE,
-    from: "written += log.payloadBytes;",
-    to: "written += 0 * log.payloadBytes;",
-  }),
+  coldListTakesReserve: reserveBug(
+    "C7: the cold list never uses freed reserved space",
+    "does not use a released",
+    {
+      file: COLD_LOGS,
+      from: "await this.#reserve.mustBeHeld();",
+      to: "",
+    },
+  ),
+  reserveIgnoresSnapshot: reserveBug(
+    "C7: the reserved space fits a snapshot",
+    "with the critical",
+    {
+      file: RESERVE,
+      from: "written += log.payloadBytes;",
+      to: "written += 0 * log.payloadBytes;",
+    },
+  ),
 };

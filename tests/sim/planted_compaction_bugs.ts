@@ -1,5 +1,5 @@
 /**
- * The planted bugs of compaction: see `planted_bugs.ts`.
+ * Planted bugs (`planted_bugs.ts`) for compaction.
  *
  * @module
  */
@@ -27,9 +27,9 @@ const situation = (filter: string) => ({ file: "tests/sim/compaction_test.ts", f
 const backup = (filter: string) => ({ file: "tests/sim/backup_test.ts", filter });
 const cursors = (filter: string) => ({ file: "tests/sim/committed_offsets_test.ts", filter });
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
-  undecidedReplaces: rare("only decided messages replace others", {
+  undecidedReplaces: rare("only messages below the last stable offset replace others", {
     file: "server/features/compaction/plan_test.ts",
     filter: "excludes unstable and recent",
   }, {
@@ -38,7 +38,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "openSegmentOf(partition).baseOffset",
   }),
   unstoredReplaces: rare(
-    "B1: only messages in the bucket replace others",
+    "B1: only uploaded messages replace others",
     backup("replaces no value"),
     {
       file: PLAN,
@@ -47,41 +47,45 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   swapBeforeUpload: rare(
-    "B2: the bucket has a new log before the swap",
-    backup("the whole table"),
+    "B2: a compacted segment is uploaded before the swap",
+    backup("has all keys"),
     {
       file: RUN,
       from: "await this.#parts.upload({ header, replicas })",
       to: "header && null",
     },
   ),
-  compactedCursorsCut: rare("B3: no restore point has a part of $offsets", backup("a part of it"), {
-    file: "server/features/backup/planner.ts",
-    from: "!isDue || losesKeys",
-    to: "!isDue",
-  }),
-  abortedReplaces: bug("aborted messages replace no others, and go", {
+  compactedCursorsCut: rare(
+    "B3: no restore point has an incomplete copy of $offsets",
+    backup("an incomplete copy"),
+    {
+      file: "server/features/backup/planner.ts",
+      from: "!isDue || losesKeys",
+      to: "!isDue",
+    },
+  ),
+  abortedReplaces: bug("aborted messages replace no others, and are removed", {
     file: COMPACTOR,
     from: "      count: end - from,\n",
     to: "      count: end - from,\n      isUncommitted: true,\n",
   }),
   begunLogDeleted: rare(
-    "a node deletes a new log only when metadata has passed it",
-    rewrites("gives a generation"),
+    "a node deletes a compacted log only after metadata supersedes it",
+    rewrites("assigns a generation"),
     {
       file: REWRITES,
       from: "return generation < compaction.generation || compaction.rewrite === null;",
       to: "return true;",
     },
   ),
-  swapBeforeCopies: bug("a majority holds a new log before the swap", {
+  swapBeforeCopies: bug("a majority holds a compacted log before the swap", {
     file: "server/features/compaction/new_log.ts",
     from: "    await this.#copy();\n    const own",
     to: "    if (this.#others.length > 0) return [nodeId, ...this.#others];\n    const own",
   }),
   oldLogRepaired: rare(
-    "a repair of the old log is refused after the swap",
-    rewrites("from before a swap"),
+    "a repair of the old log is rejected after the swap",
+    rewrites("predates a replacement"),
     {
       file: REWRITES,
       from: "replicaChanges: first.replicaChanges + 1,",
@@ -89,32 +93,32 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   compactedLengthTaken: rare(
-    "a leader takes no length from a compacted segment",
-    { file: "server/replication/leader/open_segment_test.ts", filter: "takes no length" },
+    "a leader never uses the length of a compacted segment",
+    { file: "server/replication/leader/open_segment_test.ts", filter: "ignores the length" },
     {
       file: "server/replication/leader/open_segment.ts",
       from: "if (sealed !== undefined && sealed.generation > 0) return null;",
       to: "",
     },
   ),
-  segmentLeftOut: bug("a run leaves no segment out", {
+  segmentLeftOut: bug("a compaction run skips no segment", {
     file: RUN,
     from: "    while (left.length > 0) left.splice",
     to: "    left.shift();\n    while (left.length > 0) left.splice",
   }),
-  newestFirst: bug("a run replaces the oldest segment first", {
+  newestFirst: bug("a compaction run replaces the oldest segment first", {
     file: RUN,
     from: "    while (left.length > 0) left.splice(0, await this.#cleanFirst(left));",
     to: "    while (left.length > 0) await this.#cleanFirst([left.pop()!]);",
   }),
-  tombstoneGoesAtOnce: bug("a tombstone stays for delete.retention.ms", {
+  tombstoneGoesAtOnce: bug("a tombstone is retained for delete.retention.ms", {
     file: PLAN,
     from: "dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))",
     to: "dates.at(-1)",
   }),
   oldMetadataServes: rare(
-    "a node with old metadata doesn't serve compacted topics",
-    situation("is cut off serves"),
+    "a node with stale metadata doesn't serve compacted topics",
+    situation("isolated node serves"),
     {
       file: "server/partitions/routing/routes.ts",
       from: "return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;",
@@ -122,8 +126,8 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   keyWithoutTopicNumber: rare(
-    "K1: a cursor's key has the number of its topic",
-    cursors("late move in a deleted topic"),
+    "K1: the key of a committed offset includes the topic epoch",
+    cursors("late commit for a deleted topic"),
     { file: CURSOR_ENTRY, from: ".u32(partition.topicEpoch)", to: ".u32(0)" },
     {
       file: CURSOR_ENTRY,
@@ -143,30 +147,30 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   oldTableReadsOn: rare(
-    "C7: a table that wasn't read for long is read from the beginning",
-    cursors("longer than tombstones stay"),
+    "C7: a stale key index is reloaded from the log start offset",
+    cursors("older than the tombstone retention"),
     { file: CURSORS, from: "> tombstoneMs / 2)", to: "> tombstoneMs * Infinity)" },
   ),
   tableEndsEarly: rare(
-    "a table is read beyond what has replaced its entries",
-    cursors("reads the later moves"),
+    "a key index is loaded past the messages that replaced its entries",
+    cursors("reads the later commits"),
     { file: CURSORS, from: "openSegmentOf(this.#topic!).baseOffset", to: "0" },
   ),
-  outdatedOffsetAppended: rare("a transaction's offset isn't appended behind a later one", {
+  outdatedOffsetAppended: rare("a transactional offset isn't appended after a later commit", {
     file: "server/features/transactions/transaction_coordinator_test.ts",
-    filter: "appends no offset behind",
+    filter: "a later commit has superseded",
   }, { file: CURSOR_WRITER, from: "stored.has(id))?", to: "stored.size < 0)?" }),
-  movedCursorForgotten: rare("a cursor that has moved meanwhile isn't forgotten", {
+  movedCursorForgotten: rare("an offset that was committed in the meantime doesn't expire", {
     file: "server/features/groups/coordinator_test.ts",
     filter: "about to replace",
   }, { file: CURSOR_WRITER, from: "=== found.storedAt", to: ">= 0" }),
   lastTombstoneRemoved: rare(
-    "C8: a tombstone at the last offset stays",
-    situation("keeps only the tombstone at its end"),
+    "C8: a tombstone at the last offset is retained",
+    situation("only the final tombstone"),
     { file: PLAN, from: "before: Math.min(before, lastOffset)", to: "before" },
   ),
   lastMarkerRemoved: rare(
-    "C8: a transaction marker at the last offset stays",
+    "C8: a transaction marker at the last offset is retained",
     situation("ends with a transaction marker"),
     {
       file: "server/features/compaction/cleaner.ts",
@@ -183,7 +187,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "highWatermark",
     },
   ),
-  highestNumberKept: bug("joined segments keep the lowest number as their leader epoch", {
+  highestNumberKept: bug("merged segments keep the lowest number as their leader epoch", {
     file: "server/partitions/read/leader_epoch.ts",
     from: "number <= leaderEpoch && (count ?? 0) > 0",
     to:
@@ -204,17 +208,20 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "end = header.lastOffsetDelta + 1;",
   }),
   joinedSegmentTrimmed: rare(
-    "a trim keeps a joined segment that holds one that is to stay",
-    rewrites("from before a swap"),
+    "a trim keeps a merged segment that contains a retained one",
+    rewrites("predates a replacement"),
     {
       file: "server/metadata/state.ts",
       from: "    if (isJoined) goes--;",
       to: "",
     },
   ),
-  producersCompacted: bug("the open segment knows the producers before theirs is replaced", {
-    file: RUN,
-    from: "    await this.#parts.carryOver();\n",
-    to: "",
-  }),
+  producersCompacted: bug(
+    "producer state is in the open segment before its old segment is replaced",
+    {
+      file: RUN,
+      from: "    await this.#parts.carryOver();\n",
+      to: "",
+    },
+  ),
 };

@@ -1,15 +1,15 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of calls to the disk.
+ * Planted bugs (`planted_bugs.ts`) for disk I/O.
  *
  * @module
  */
 
 import type { PlantedBug } from "./planted_bugs.ts";
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_DISK_BUGS: Readonly<Record<string, PlantedBug>> = {
   fileNotSynced: {
-    rule: "a commit syncs all files that its records are in",
+    rule: "a commit syncs every file that contains its records",
     edits: [{
       file: "storage/writing/group_commit.ts",
       from: "return this.#store.disk.commit(writes, this.#syncing.map((file) => file.disk!));",
@@ -19,7 +19,7 @@ export const PLANTED_DISK_BUGS: Readonly<Record<string, PlantedBug>> = {
     scenario: "blackouts",
   },
   allocateNotRolledBack: {
-    rule: "after a failed allocate, the remembered length of a file is the real one",
+    rule: "after a failed allocate, the cached file length is the actual length",
     edits: [{ file: "storage/disk/directory.ts", from: "rollBack(file, formerBytes);", to: "" }],
     scenario: null,
     seedsMax: 1,

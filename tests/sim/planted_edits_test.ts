@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { plantedBugShares } from "./planted_bug_shares.ts";
+import { plantedBugShards } from "./planted_bug_shards.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 
-Deno.test("Every planted bug replaces a text that occurs exactly once in its file", async () => {
+Deno.test("Every planted bug replaces a string that occurs exactly once in its file", async () => {
   const problems: string[] = [];
   for (const [name, { edits }] of Object.entries(PLANTED_BUGS)) {
     for (const { file, from } of edits) {
@@ -20,10 +20,10 @@ Deno.test("README.md lists every planted bug", async () => {
   for (const name of Object.keys(PLANTED_BUGS)) assert.ok(text.includes(`\`${name}\``), name);
 });
 
-Deno.test("plantedBugShares() has each bug once, and a nightly run begins with each share in turn", () => {
-  const nights = Array.from({ length: 14 }, (_, day) => plantedBugShares(day * 86_400_000));
-  for (const shares of nights) {
-    assert.deepEqual(shares.flatMap(({ bugs }) => bugs).sort(), Object.keys(PLANTED_BUGS).sort());
+Deno.test("plantedBugShards() includes each bug once, and nightly runs rotate the first shard", () => {
+  const nights = Array.from({ length: 14 }, (_, day) => plantedBugShards(day * 86_400_000));
+  for (const shards of nights) {
+    assert.deepEqual(shards.flatMap(({ bugs }) => bugs).sort(), Object.keys(PLANTED_BUGS).sort());
   }
   assert.equal(new Set(nights.map(([first]) => first!.name)).size, nights[0]!.length);
 });

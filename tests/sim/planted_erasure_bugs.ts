@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of erasure: it erases too much, or too little. A directed test finds each.
+ * Planted bugs (`planted_bugs.ts`) that erase too much or too little. A directed test detects each.
  *
  * @module
  */
@@ -11,7 +11,7 @@ const DATA_FILES = "storage/layout/data_files.ts";
 const TAIL_ERASURE = "server/features/backup/tail_erasure.ts";
 const SWEEP = "server/features/backup/sweep.ts";
 
-/** Makes the bugs that tests of one file find. `filter`: a part of the test's name. */
+/** Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the test's name. */
 function foundIn(file: string) {
   return (rule: string, filter: string, ...edits: Edit[]): PlantedBug => (
     { rule, edits, scenario: null, test: { file, filter }, seedsMax: 1 }
@@ -22,57 +22,81 @@ const storeBug = foundIn("storage/writing/eraser_test.ts");
 const tailBug = foundIn("server/features/backup/tail_erasure_test.ts");
 const clusterBug = foundIn("tests/sim/erasure_test.ts");
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
-  zeroesOnNewFrames: storeBug("E1: erasure decides between two cycles", "appended meanwhile", {
-    file: ERASER,
-    from: "[...unused().within(at, end)]",
-    to: "[step]",
-  }),
-  punchOnNewFrames: storeBug("E1: no log gets a range while it is punched", "appended meanwhile", {
-    file: ERASER,
-    from: "        isPunched = await disk.punchHole(place);",
-    to: `source.give(range.start, range.start + range.length);
-      isPunched = await disk.punchHole(place);
+  zeroesOnNewFrames: storeBug(
+    "E1: erasure selects ranges between two commit cycles",
+    "no concurrent appends",
+    {
+      file: ERASER,
+      from: "[...unused().within(at, end)]",
+      to: "[step]",
+    },
+  ),
+  punchOnNewFrames: storeBug(
+    "E1: a range isn't allocated while it is punched",
+    "no concurrent appends",
+    {
+      file: ERASER,
+      from: "        isPunched = await disk.punchHole(location);",
+      to: `source.release(range.start, range.start + range.length);
+      isPunched = await disk.punchHole(location);
       source.claim(range.start, range.start + range.length);`,
-  }),
-  neededJournalErased: storeBug("E2: the older checkpoint keeps its journal", "older checkpoint", {
-    file: "storage/writing/checkpoint_manager.ts",
-    from: "const { extent, bytes } = this.#olderStart;",
-    to: "const { extent, bytes } = this.#newerStart;",
-  }),
-  uncommittedCutErased: storeBug("E3: a cut is durable before its tail is erased", "not durable", {
-    file: ERASER,
-    from: " && !this.#truncatedLogs.has(log);",
-    to: ";",
-  }),
+    },
+  ),
+  neededJournalErased: storeBug(
+    "E2: the journal of the older checkpoint is retained",
+    "older checkpoint",
+    {
+      file: "storage/writing/checkpoint_manager.ts",
+      from: "const { extent, bytes } = this.#olderStart;",
+      to: "const { extent, bytes } = this.#newerStart;",
+    },
+  ),
+  uncommittedCutErased: storeBug(
+    "E3: a truncation is durable before its tail is erased",
+    "not durable",
+    {
+      file: ERASER,
+      from: " && !this.#truncatedLogs.has(log);",
+      to: ";",
+    },
+  ),
   holeUsedAfterRestart: storeBug("E4: a hole is allocated before it is used", "allocates a hole", {
     file: DATA_FILES,
     from: "file.disk?.isSparse ? this.#unitsIn(span) : null;",
     to: "null as Span | null;",
   }),
-  staleRestForgotten: storeBug("E5: a restart forgets no stale range", "reused extent", {
+  staleRestForgotten: storeBug("E5: stale ranges survive a restart", "reused extent", {
     file: "storage/layout/checkpoint.ts",
     from: ".bool(extent.hasStaleTail ?? false)",
     to: ".bool(false)",
   }),
-  erasedJournalRewritten: storeBug("E5: the journal writes nothing erased again", "with holes", {
+  erasedJournalRewritten: storeBug("E5: the journal never rewrites erased data", "with holes", {
     file: ERASER,
     from: "    journal.markErased({ file, start, length });\n",
     to: "",
   }),
-  unlistedCopyTrusted: tailBug("E6: an original stays until its copy is listed", "lists the copy", {
-    file: TAIL_ERASURE,
-    from: "  if (!listed.some((object) => object.name === copy)) return false;\n",
-    to: "",
-  }),
-  copyNotReadBack: tailBug("E6: an original stays until its copy is read back", "is corrupt", {
-    file: TAIL_ERASURE,
-    from: "  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);\n",
-    to: "",
-  }),
+  unlistedCopyTrusted: tailBug(
+    "E6: an original is retained until its copy is listed",
+    "lists the copy",
+    {
+      file: TAIL_ERASURE,
+      from: "  if (!listed.some((object) => object.name === copy)) return false;\n",
+      to: "",
+    },
+  ),
+  copyNotReadBack: tailBug(
+    "E6: an original is retained until its copy is read back",
+    "is corrupt",
+    {
+      file: TAIL_ERASURE,
+      from: "  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);\n",
+      to: "",
+    },
+  ),
   sharedObjectKept: clusterBug(
-    "E7: a shared object loses the pieces that are gone",
+    "E7: obsolete chunks are removed from a shared object",
     "deleted topic",
     {
       file: SWEEP,
@@ -80,18 +104,22 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "true;",
     },
   ),
-  unreadableTailIgnored: clusterBug("a sweep reports an object that it can't erase", "can't read", {
-    file: SWEEP,
-    from: "if (unreadable.length === 0) return isDone;",
-    to: "if (unreadable.length >= 0) return isDone;",
-  }),
+  unreadableTailIgnored: clusterBug(
+    "a sweep reports an object that it fails to erase",
+    "unreadable tail object",
+    {
+      file: SWEEP,
+      from: "if (unreadable.length === 0) return isDone;",
+      to: "if (unreadable.length >= 0) return isDone;",
+    },
+  ),
   erasureNotRun: clusterBug("a node erases its deleted messages", "deleted topic", {
     file: "server/cluster/repair/erasure.ts",
     from: "store.erase(() => job.progressed());",
     to: "store;",
   }),
   hiddenSegmentStaysOpen: clusterBug(
-    "a quiet segment whose entries are trimmed is deleted",
+    "an idle segment whose messages are trimmed is deleted",
     "trimmed",
     {
       file: "server/replication/leader/segments.ts",

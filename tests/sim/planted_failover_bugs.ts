@@ -1,6 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules about when a failover begins, and about who may say where a partition
- * ends.
+ * Planted bugs (`planted_bugs.ts`) for failure detection and leadership checks.
  *
  * @module
  */
@@ -13,44 +12,56 @@ const DETECTOR = "server/cluster/placement/failure_detector.ts";
 const PEERS = "server/rpc/peers.ts";
 const CURSOR = "server/replication/leader/shared_cursor.ts";
 
-/** A bug that one of the situations of `failovers.ts` finds. */
+/** Creates a bug that a situation in `failovers.ts` detects. */
 function foundIn(situation: SituationName, rule: string, ...edits: Edit[]): PlantedBug {
   return { rule, edits, scenario: "failovers", situation, seedsMax: 10 };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_REASSIGNMENT_BUGS,
-  signSkipsFences: foundIn("livingLeader", "a sign shortens waits, never steps", {
-    file: "server/replication/follower/replicas.ts",
-    from: "    const durable = this.#parts.fences.add(target);",
-    to: "    const durable = Promise.resolve();",
-  }),
-  endFromLease: foundIn("rejected", "a leader asks a majority where its partition ends", {
+  signSkipsFences: foundIn(
+    "livingLeader",
+    "a closed port shortens timeouts, but skips no recovery step",
+    {
+      file: "server/replication/follower/replicas.ts",
+      from: "    const durable = this.#parts.fences.add(target);",
+      to: "    const durable = Promise.resolve();",
+    },
+  ),
+  endFromLease: foundIn("rejected", "a leader confirms its high watermark with a majority", {
     file: "server/replication/leader/leadership_check.ts",
-    from: "if (isAlone()) return ANSWERED;",
-    to: "if (clock) return ANSWERED;",
+    from: "if (isAlone()) return CONFIRMED;",
+    to: "if (clock) return CONFIRMED;",
   }),
-  kafkaEndNotConfirmed: foundIn("rejected", "Kafka's fetch confirms the ends that it reports", {
-    file: "server/protocols/kafka/apis/fetch.ts",
-    from: "if (round.hasUnconfirmedWatermarks) await round.confirmHighWatermarks();",
-    to: "",
-  }),
-  wideGetNotConfirmed: foundIn("manyPartitions", "a GET confirms the ends of all partitions", {
-    file: "server/partitions/read/consume.ts",
-    from: "if (isAnswered && openSegments()",
-    to: "if (openSegments()",
-  }),
-  oldRoundCounts: foundIn("lateResponse", "a question that was sent before doesn't count", {
+  kafkaEndNotConfirmed: foundIn(
+    "rejected",
+    "a Kafka fetch confirms the high watermarks that it reports",
+    {
+      file: "server/protocols/kafka/apis/fetch.ts",
+      from: "if (round.hasUnconfirmedWatermarks) await round.confirmHighWatermarks();",
+      to: "",
+    },
+  ),
+  wideGetNotConfirmed: foundIn(
+    "manyPartitions",
+    "a GET confirms the high watermarks of all partitions",
+    {
+      file: "server/partitions/read/consume.ts",
+      from: "if (isConfirmed && openSegments()",
+      to: "if (openSegments()",
+    },
+  ),
+  oldRoundCounts: foundIn("lateResponse", "a leadership check doesn't cover later reads", {
     file: "server/replication/leader/leadership_check.ts",
-    from: "    this.#next = null;\n    this.#unanswered++;",
-    to: "    if (this.#unanswered > 0) return;\n    this.#unanswered++;",
+    from: "    this.#next = null;\n    this.#inFlight++;",
+    to: "    if (this.#inFlight > 0) return;\n    this.#inFlight++;",
   }, {
     file: "server/replication/leader/leadership_check.ts",
     from: "      this.#send(this.#next);",
     to: "      this.#next = null;",
   }),
-  emptyGetBlocks: foundIn("unanswered", "an empty GET asks beside the others", {
+  emptyGetBlocks: foundIn("unanswered", "an empty GET doesn't block during its leadership check", {
     file: CURSOR,
     from: "return void this.#respondEmpty(consumers);",
     to: "return await this.#respondEmpty(consumers);",
@@ -59,52 +70,65 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "confirmHighWatermark(isEmpty)",
     to: "confirmHighWatermark(() => true)",
   }),
-  callerIgnored: foundIn("notReady", "a refusal is no sign while the node's connection is open", {
-    file: PEERS,
-    from: " || this.#callers.has(nodeId)) return null;",
-    to: ") return null;",
-  }),
-  oldRefusalCounts: foundIn("notReady", "a refusal is no sign if the node was heard after it", {
+  callerIgnored: foundIn(
+    "notReady",
+    "a refused connection is ignored while the node is connected",
+    {
+      file: PEERS,
+      from: " || this.#callers.has(nodeId)) return null;",
+      to: ") return null;",
+    },
+  ),
+  oldRefusalCounts: foundIn("notReady", "a refused connection is ignored after later contact", {
     file: PEERS,
     from: "link.refusedMs > this.lastContactMs(nodeId) ?",
     to: "link.refusedMs > 0 ?",
   }),
-  oneSignSuffices: foundIn("oneWitness", "a majority of the voters must have the sign", {
+  oneSignSuffices: foundIn("oneWitness", "a majority of the voters must observe the closed port", {
     file: DETECTOR,
     from: ">= majorityOf(voters.length);",
     to: ">= 1;",
   }),
-  leaderGivenUpOnRequest: foundIn("oneWitness", "a voter gives up its leader for its own sign", {
-    file: "raft/election.ts",
-    from: "    state.electionElapsed < state.limits.electionTicks - 1;",
-    to: "    false;",
-  }),
-  allCampaignAtOnce: foundIn("manyVoters", "voters campaign in turn", {
+  leaderGivenUpOnRequest: foundIn(
+    "oneWitness",
+    "a voter abandons its leader only on its own evidence",
+    {
+      file: "raft/election.ts",
+      from: "    state.electionElapsed < state.limits.electionTicks - 1;",
+      to: "    false;",
+    },
+  ),
+  allCampaignAtOnce: foundIn("manyVoters", "voters campaign at staggered times", {
     file: "raft/node.ts",
     from: "if (before === 0) campaign();",
     to: "if (before >= 0) campaign();",
   }),
-  newTermIsNoSilence: foundIn("newTerm", "a new term counts as a silence", {
+  newTermIsNoSilence: foundIn("newTerm", "a new term counts as a loss of contact", {
     file: "raft/quorum_contact.ts",
     from: "term !== this.#term || ",
     to: "",
   }),
-  silenceBeforeProbe: foundIn("lateElection", "silence counts when the machine could answer", {
-    file: DETECTOR,
-    from: 'if (silence.probe?.state === "asked") return PROBE_POLL_MS;',
-    to: "",
-  }, { file: DETECTOR, from: "      this.msUntilDown(node);\n", to: "" }),
-  stillNodeGetsSegments: foundIn("noNewSegment", "who stands still gets no new segment", {
+  silenceBeforeProbe: foundIn(
+    "lateElection",
+    "the timeout applies only after a probe could complete",
+    {
+      file: DETECTOR,
+      from: 'if (silence.probe?.state === "asked") return PROBE_POLL_MS;',
+      to: "",
+    },
+    { file: DETECTOR, from: "      this.msUntilDown(node);\n", to: "" },
+  ),
+  stillNodeGetsSegments: foundIn("noNewSegment", "a paused node gets no new segment", {
     file: "server/cluster/placement/liveness.ts",
     from: "peers.hadContact(node.id, config.failoverMs)",
     to: "peers.hadContact(node.id)",
   }),
-  probeWithTls: foundIn("standstill", "the machine is asked with plain TCP", {
+  probeWithTls: foundIn("standstill", "the host is probed with plain TCP", {
     file: "server/rpc/port_probe.ts",
     from: "isPlain: true",
     to: "isPlain: false",
   }),
-  noProbation: foundIn("standstill", "who stood still for long has only a second afterwards", {
+  noProbation: foundIn("standstill", "after a long pause, a node's timeout is one second", {
     file: DETECTOR,
     from: "isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS",
     to: "PROCESS_PAUSE_MS",

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of segment manifests, and of snapshots that are encoded in steps.
+ * Planted bugs (`planted_bugs.ts`) for segment manifests, and for incrementally encoded snapshots.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 const FOLDS = "server/metadata/folds.ts";
 const STATE = "server/metadata/state.ts";
 
-/** `filter`: a part of the name of the test that finds it. */
+/** Returns a factory for bugs that the tests in one file detect. `filter` is a substring of the test's name. */
 function bugIn(file: string): (rule: string, filter: string, edit: Edit) => PlantedBug {
   return (rule, filter, edit) => (
     { rule, edits: [edit], scenario: "briefBucket", test: { file, filter }, seedsMax: 1 }
@@ -19,54 +19,62 @@ function bugIn(file: string): (rule: string, filter: string, edit: Edit) => Plan
 const stateBug = bugIn("server/metadata/folds_test.ts");
 const nodeBug = bugIn("tests/sim/bucket/folds_test.ts");
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   manifestNotReadBack: nodeBug("F1: a manifest is read back before its fold", "F1:", {
     file: "server/features/backup/folding.ts",
     from: "await readManifest(this.#parts, { name, sha256 });",
     to: "",
   }),
-  changedSegmentFolded: stateBug("F1: … and the fold names each segment", "F1:", {
+  changedSegmentFolded: stateBug("F1: a fold identifies each of its segments", "F1:", {
     file: FOLDS,
     from: "if (old.length === 0 || !areSame)",
     to: "if (old.length === 0)",
   }),
-  foldedCountsAsGone: stateBug("F2: a folded segment is not gone", "trimPartition keeps", {
+  foldedCountsAsGone: stateBug("F2: a folded segment is not obsolete", "trimPartition retains", {
     file: STATE,
     from: "return foldedRangeOf(partition, segment) === undefined;",
     to: "return true;",
   }),
-  rangeTrimmedWhole: stateBug("F2: … also for a trim from before the fold", "trimPartition keeps", {
-    file: STATE,
-    from: "foldedRangeOf(partition, wanted)?.number ?? wanted;",
-    to: "wanted;",
-  }),
-  lostManifestSwept: nodeBug("F2: … and a lost manifest deletes nothing", "manifest is lost", {
+  rangeTrimmedWhole: stateBug(
+    "F2: a trim from before the fold keeps the later segments",
+    "trimPartition retains",
+    {
+      file: STATE,
+      from: "foldedRangeOf(partition, wanted)?.number ?? wanted;",
+      to: "wanted;",
+    },
+  ),
+  lostManifestSwept: nodeBug("F2: a missing manifest causes no deletion", "manifest is lost", {
     file: "server/features/backup/folded_logs.ts",
     from: "if (listed === null) return null;",
     to: "if (listed === null) return true;",
   }),
-  manifestSweptEarly: nodeBug("F3: a manifest stays for its restore points", "F3:", {
+  manifestSweptEarly: nodeBug("F3: a manifest is retained for its restore points", "F3:", {
     file: "server/features/backup/sweep.ts",
     from: "isManifestObsolete(oldest, id)",
     to: "isManifestObsolete(this.#context.metadata.state, id)",
   }),
-  lateFoldAccepted: stateBug("F3: … and one that is gone is never named again", "F3:", {
+  lateFoldAccepted: stateBug("F3: an obsolete manifest is never referenced again", "F3:", {
     file: FOLDS,
     from: "if (sequence !== (partition.foldCount ?? 0) + 1) return changed(partition);",
     to: "",
   }),
-  listsFolded: stateBug("F4: what the next leader reads is not folded", "F4:", {
+  listsFolded: stateBug("F4: segments that the next leader reads are not folded", "F4:", {
     file: FOLDS,
     from: "lastNumberOf(segment) < (listsFrom ?? Infinity)",
     to: "true",
   }),
-  producersTrimmedWithRange: stateBug("F4: … or trimmed with a range", "trimFolded shortens", {
-    file: FOLDS,
-    from: "range !== partition.segments[0]",
-    to: "false",
-  }),
-  foldedAbortsForgotten: nodeBug("F5: a range knows its aborted transactions", "F5:", {
+  producersTrimmedWithRange: stateBug(
+    "F4: such segments are not trimmed with a range",
+    "trimFolded shortens",
+    {
+      file: FOLDS,
+      from: "range !== partition.segments[0]",
+      to: "false",
+    },
+  ),
+  foldedAbortsForgotten: nodeBug("F5: a range records its aborted transactions", "F5:", {
     file: "server/features/backup/manifest.ts",
     from: "writer.u64((segment.abortedFrom ?? -1) + 1);",
     to: "writer.u64(0);",
@@ -76,7 +84,7 @@ export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "(this.#copiedBefore.get(name) ?? 0)",
     to: "Infinity",
   }),
-  snapshotOfTwoStates: stateBug("a snapshot in steps is of one state", "encodeInSteps", {
+  snapshotOfTwoStates: stateBug("an incremental snapshot is consistent", "encodeInSteps", {
     file: "server/metadata/machine.ts",
     from: "for (const capture of this.#captures) capture.onCommand(command);",
     to: "",

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of fixed-width integers, and of reading back what replaces data.
+ * Planted bugs (`planted_bugs.ts`) for integer overflow, and for the read-back verification of replacement data.
  *
  * @module
  */
@@ -17,9 +17,9 @@ const replica = (filter: string) => ({
   filter,
 });
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
-  integerTruncated: bug("a value fits the width that it is written into", {
+  integerTruncated: bug("a value fits the width of its field", {
     file: "world/fixed_width_test.ts",
     filter: "putU32",
   }, {
@@ -32,17 +32,21 @@ export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: " && positions <= FRAME_POSITIONS_MAX",
     to: "",
   }),
-  journalCountOverflows: bug("… and so has a journal record", store("of one cycle"), {
+  journalCountOverflows: bug("a journal record has at most 2^31 positions", store("of one cycle"), {
     file: "storage/writing/cycle.ts",
     from: " || !fitsJournalRecord(parts);",
     to: ";",
   }),
-  replayedCountOverflows: bug("… also when recovery joins them", store("of several cycles"), {
-    file: "storage/layout/data_records.ts",
-    from: "this.count + count <= FRAME_POSITIONS_MAX",
-    to: "count >= 0",
-  }),
-  joinedLogTooLong: bug("a compacted log joins at most 2^31 offsets", {
+  replayedCountOverflows: bug(
+    "frames that recovery merges have at most 2^31 positions",
+    store("of several cycles"),
+    {
+      file: "storage/layout/data_records.ts",
+      from: "this.count + count <= FRAME_POSITIONS_MAX",
+      to: "count >= 0",
+    },
+  ),
+  joinedLogTooLong: bug("a compacted log spans at most 2^31 offsets", {
     file: "server/features/compaction/plan_test.ts",
     filter: "at most 2^31 offsets",
   }, {
@@ -50,11 +54,15 @@ export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: ".baseOffset > LOG_OFFSETS_MAX) return false;",
     to: ".baseOffset < 0) return false;",
   }),
-  logIdsOverflow: bug("a store refuses appends before its log ids end", store("its log ids"), {
-    file: "storage/log_store.ts",
-    from: "log.id > WRITABLE_LOG_ID_MAX && ",
-    to: "log.id < 0 && ",
-  }),
+  logIdsOverflow: bug(
+    "a log store rejects appends before its log ids overflow",
+    store("its log ids"),
+    {
+      file: "storage/log_store.ts",
+      from: "log.id > WRITABLE_LOG_ID_MAX && ",
+      to: "log.id < 0 && ",
+    },
+  ),
   importedLogTooLong: bug("an imported log has at most 2^31 offsets", cluster("An import splits"), {
     file: "server/broker/topic_imports.ts",
     from: "while (offset + reader.offsets > logStart + LOG_OFFSETS_MAX) {",
@@ -65,12 +73,16 @@ export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "await log.syncToExtents().catch(",
     to: "await log.sync().catch(",
   }),
-  replacementReadFromMemory: bug("… also one of a corrupt replica", replica("reads the new copy"), {
-    file: "server/replication/follower/replica_copier.ts",
-    from: "      await replacement.log!.syncToExtents();\n",
-    to: "",
-  }),
-  lastSegmentNumberSealed: bug("segment numbers end at Kafka's last leader epoch", {
+  replacementReadFromMemory: bug(
+    "the replacement of a corrupt replica is verified from its extents",
+    replica("reads the new copy"),
+    {
+      file: "server/replication/follower/replica_copier.ts",
+      from: "      await replacement.log!.syncToExtents();\n",
+      to: "",
+    },
+  ),
+  lastSegmentNumberSealed: bug("segment numbers never exceed Kafka's maximum leader epoch", {
     file: "server/metadata/state_test.ts",
     filter: "no leader epoch",
   }, {

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for the memory budget.
+ * Planted bugs (`planted_bugs.ts`) for the memory budget.
  *
  * @module
  */
@@ -11,33 +11,33 @@ const POOL = "server/common/memory_pool.ts";
 const POOL_TEST = "server/common/memory_pool_test.ts";
 const ADMISSION = "server/protocols/admission.ts";
 const ADMISSION_TEST = "tests/sim/admission_test.ts";
-const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "has hung up"];
+const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "client disconnects"];
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_CLIENT_STATE_BUGS,
   routesNotAdmitted: tested(
-    "Y1: every request is admitted",
-    [ADMISSION_TEST, "keeps its attempt"],
+    "Y1: every request passes admission control",
+    [ADMISSION_TEST, "loses no delivery attempt"],
     {
       file: "server/protocols/http/app.ts",
-      from: "if (refusal === null && isServed) await admitMemory(context);",
+      from: "if (rejection === null && isServed) await admitMemory(context);",
       to: "",
     },
   ),
-  droppedJobStaysLeased: tested("Y1: a job that finds no memory goes back", [
+  droppedJobStaysLeased: tested("Y1: a queue message that gets no memory is returned", [
     ADMISSION_TEST,
-    "keeps its attempt",
+    "loses no delivery attempt",
   ], {
     file: ADMISSION,
-    from: "void queues.giveBack(request, taken)",
-    to: "void taken",
+    from: "void queues.giveBack(request, acquired)",
+    to: "void acquired",
   }),
-  largeReservationWaitsForever: tested("Y2: a free quarter grants any size", [
+  largeReservationWaitsForever: tested("Y2: any size is granted if a quarter is free", [
     POOL_TEST,
     "first reservation",
   ], {
@@ -45,7 +45,7 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "neededBytes = heldBytes > 0",
     to: "neededBytes = heldBytes > 0 || this.#usedBytes > 0",
   }),
-  stalledHolderStays: tested("Y3: a stalled holder is evicted", [
+  stalledHolderStays: tested("Y3: a stalled client that holds memory is evicted", [
     POOL_TEST,
     "evicts a stalled holder",
   ], {
@@ -55,28 +55,32 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   smallBudgetEvictsOffsets: tested("Y4: a smaller budget deletes no offsets", [
     "server/features/groups/group_shares_test.ts",
-    "smaller memory budget",
+    "this node has less memory",
   ], {
     file: "server/features/groups/group_shares.ts",
     from: "if (table.shares.total > table.shares.max) return false;",
     to: "",
   }),
-  committingGroupEvicted: tested("Y4: … nor does a search that a commit has overtaken", [
+  committingGroupEvicted: tested("Y4: eviction skips a group that commits during the scan", [
     "server/features/groups/group_shares_test.ts",
-    "commits during the search",
+    "commits during the scan",
   ], {
     file: "server/features/groups/group_shares.ts",
     from: "table.names.get(name)?.usedAt === oldest.get(name)",
     to: "oldest.has(name)",
   }),
-  hangUpFreesBody: tested("Y5: a hang-up frees no memory", HANG_UP_TEST, {
-    file: "server/protocols/http/http_server.ts",
-    from: "body.abort();",
-    to: "body.release();",
-  }),
-  hangUpFreesConnection: tested("Y5: … and no connection", HANG_UP_TEST, {
+  hangUpFreesBody: tested(
+    "Y5: a disconnect doesn't free a running request's memory",
+    HANG_UP_TEST,
+    {
+      file: "server/protocols/http/http_server.ts",
+      from: "body.abort();",
+      to: "body.release();",
+    },
+  ),
+  hangUpFreesConnection: tested("Y5: a disconnect doesn't free its connection slot", HANG_UP_TEST, {
     file: "server/protocols/http/http_session.ts",
-    from: "await this.#answered;",
+    from: "await this.#responded;",
     to: "",
   }),
 };

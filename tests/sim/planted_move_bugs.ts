@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for repair and moves.
+ * Planted bugs (`planted_bugs.ts`) for repair and replica moves.
  *
  * @module
  */
@@ -15,14 +15,14 @@ function bug(rule: string, test: NonNullable<PlantedBug["test"]>, edit: Edit): P
 
 const repair = (filter: string) => ({ file: "server/cluster/repair/repair_test.ts", filter });
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
   copyNotCompared: bug("V1: a copy counts only if it equals its source", repair("adds no copy"), {
     file: RUNNER,
     from: " || !isSameDigest(original, copy)",
     to: "",
   }),
-  pieceDigestFromMemory: bug("V1: … whose digest is from its extents", {
+  pieceDigestFromMemory: bug("V1: the source's digest is computed from its extents", {
     file: "server/replication/follower/chunk_streams_test.ts",
     filter: "only in the journal",
   }, {
@@ -38,17 +38,25 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     await this.#parts.metadata.propose(drop);
     const lastSlice = await this.#copy(step, options);\n`,
   }),
-  oldDigestsCount: bug("V2: … and no other change is in between", repair("a copy's digests"), {
-    file: RUNNER,
-    from: "{ ...sealed, expectedChanges: sealed.expectedChanges + 1 }",
-    to: "this.#sealed(step)",
-  }),
-  deletedCopyCounts: bug("V2: … and the target still has the copy", repair("copy was deleted"), {
-    file: RUNNER,
-    from: "digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));",
-    to: "",
-  }),
-  surplusNeedsMajority: bug("V3: a healthy replica goes only if all others are whole", {
+  oldDigestsCount: bug(
+    "V2: no other change occurs between the add and the drop",
+    repair("a copy's digests"),
+    {
+      file: RUNNER,
+      from: "{ ...sealed, expectedChanges: sealed.expectedChanges + 1 }",
+      to: "this.#sealed(step)",
+    },
+  ),
+  deletedCopyCounts: bug(
+    "V2: the target still has the copy at the drop",
+    repair("copy was deleted"),
+    {
+      file: RUNNER,
+      from: "digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));",
+      to: "",
+    },
+  ),
+  surplusNeedsMajority: bug("V3: a healthy replica is dropped only if all others are complete", {
     file: "server/cluster/repair/repair_test.ts",
     filter: "drops a healthy replica",
   }, { file: RUNNER, from: "isSurplus ? keepers.length : ", to: "" }),
@@ -60,12 +68,12 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: " && this.#parts.topology.keepsSpread(replicas, pair)",
     to: "",
   }),
-  dropLowersZones: bug("V4: … nor does its drop", {
+  dropLowersZones: bug("V4: the drop of a move never lowers the number of zones", {
     file: "server/cluster/repair/repair_plan_test.ts",
     filter: "the only one in its zone",
   }, { file: PLAN, from: "topology.keepsSpread(best, { from, to: worst })", to: "true" }),
   lastReplicaAwaitsZone: bug(
-    "V5: a single live replica waits for no zone",
+    "V5: repair of a single live replica doesn't wait for a zone",
     repair("unresponsive zone"),
     {
       file: PLAN,

@@ -1,19 +1,19 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for zones.
+ * Planted bugs (`planted_bugs.ts`) for zone-aware placement.
  *
  * @module
  */
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-/** `filter`: a part of the name of the test that finds it. */
+/** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, test: { file, filter }, seedsMax: 1 };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_PLACEMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
-  surplusIgnoresZones: bug("Z1: the surplus replica is in a zone with another one", [
+  surplusIgnoresZones: bug("Z1: the surplus replica is one that shares a zone", [
     "server/cluster/placement/topology_test.ts",
     "the only replica of a zone",
   ], {
@@ -29,7 +29,7 @@ export const PLANTED_PLACEMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "while (domainOf !== undefined && !survivesOutage(voters, domainOf)) voters.pop();",
     to: "",
   }),
-  sealedForNoGain: bug("Z3: a misplaced segment is sealed only for a better one", [
+  sealedForNoGain: bug("Z3: a misplaced segment is sealed only for a better placement", [
     "server/cluster/repair/housekeeping_test.ts",
     "would be equally misplaced",
   ], {

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for quotas and shares.
+ * Planted bugs (`planted_bugs.ts`) for quotas and per-user fair shares.
  *
  * @module
  */
@@ -12,80 +12,101 @@ const COORDINATOR_TEST = "server/features/transactions/transaction_coordinator_t
 const CHANGES_TEST = "server/features/transactions/transaction_changes_test.ts";
 const ID = "server/features/transactions/transactional_id.ts";
 
-/** `filter`: a part of the name of the test that finds it. */
+/** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: "briefBucket", test: { file, filter }, seedsMax: 1 };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   offsetsNotCharged: bug("L1: stored bytes are charged", [SIMULATION, "ever new groups"], {
     file: "server/features/groups/offsets/offset_writer.ts",
     from: 'storageQuotas.charge(this.quotaOwner, "state", bytes);',
     to: "",
   }),
-  chargesStayLocal: bug("L1: … at all nodes", [SIMULATION, "don't coordinate"], {
+  chargesStayLocal: bug("L1: charges apply on all nodes", [SIMULATION, "don't coordinate"], {
     file: "server/quotas/storage_quotas.ts",
     from: "this.handleCharges(charges)",
     to: "void charges",
   }),
-  heartbeatsStoreFreely: bug("L1: … also for heartbeats", [SIMULATION, "changes subscriptions"], {
+  heartbeatsStoreFreely: bug("L1: bytes that heartbeats store are charged", [
+    SIMULATION,
+    "changes subscriptions",
+  ], {
     file: "server/features/groups/coordinator.ts",
     from: "if (wait) await wait;",
     to: "",
   }),
   newCallIsFree: bug("L2: a call is throttled by default", [
     "server/auth/authorized_broker_test.ts",
-    "has no line",
+    "has no entry",
   ], { file: "server/auth/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
-  commitBlocksHeartbeats: bug("L3: a throttled member stays", [SIMULATION, "its commits are"], {
+  commitBlocksHeartbeats: bug("L3: a throttled member stays in its group", [
+    SIMULATION,
+    "its commits exceed",
+  ], {
     file: "server/auth/call_costs.ts",
     from: "{ ...COORDINATOR_START, expectedBytes",
     to: "{ ...START, expectedBytes",
   }),
   largeCommitNeverEnds: bug(
-    "L3: … and completes a large commit",
-    [SIMULATION, "takes minutes"],
+    "L3: a throttled member completes a large commit",
+    [SIMULATION, "uses minutes"],
     {
       file: "server/auth/call_costs.ts",
       from: "isNeverRejected: true",
       to: "isNeverRejected: false",
     },
   ),
-  returnIsThrottled: bug("L3: … and returns its jobs", [SIMULATION, "share session in debt"], {
+  returnIsThrottled: bug("L3: a throttled member can return its messages", [
+    SIMULATION,
+    "throttled share session",
+  ], {
     file: "server/auth/call_costs.ts",
     from: 'free("giveBack", "releaseAll")',
     to: 'free("giveBack")',
   }),
-  acknowledgementDelayed: bug("L3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
+  acknowledgementDelayed: bug("L3: a throttled HTTP worker keeps its lease", [
+    SIMULATION,
+    "HTTP worker",
+  ], {
     file: "server/protocols/http/logins.ts",
     from: "if (!isAcknowledgement(request)) await",
     to: "await",
   }),
-  shareFetchDelayed: bug("L3: … and a share consumer", [SIMULATION, "share group's member"], {
+  shareFetchDelayed: bug("L3: a throttled share consumer keeps its lease", [
+    SIMULATION,
+    "share group member",
+  ], {
     file: "server/protocols/kafka/apis/share_fetch.ts",
-    from: "no messages.\n  isNeverDelayed: true,",
+    from: "no records instead.\n  isNeverDelayed: true,",
     to: "no messages.",
   }),
-  heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "with each request"], {
+  heartbeatEvadesQuota: bug("L3: other requests don't bypass the throttle", [
+    SIMULATION,
+    "with each request",
+  ], {
     file: "server/protocols/client_connection.ts",
     from: "this.delayMs(0) > 0 ? this.#delay() : undefined",
     to: "undefined",
   }),
-  lookupsUnlimited: bug("L3: … and lookups have a limit", [SIMULATION, "limit for metadata"], {
+  lookupsUnlimited: bug("L3: a throttled user's lookups are limited", [
+    SIMULATION,
+    "metadata requests are limited",
+  ], {
     file: "server/protocols/client_connection.ts",
     from: "this.#lookupDelayMs() > 0 ? this.#delayLookup() : undefined",
     to: "undefined",
   }),
-  openTransactionsUnshared: bug("L4: open transactions have shares", [
+  openTransactionsUnshared: bug("L4: open transactions are limited per user", [
     COORDINATOR_TEST,
-    "a share of",
+    "a fair share of",
   ], {
     file: COORDINATOR,
     from: "openShares.mustHaveCapacity(id, partitions);",
     to: "",
   }),
-  producersUnshared: bug("L4: … and so do producers", [
+  producersUnshared: bug("L4: producers are limited per user", [
     "server/replication/segment/producer_table_test.ts",
     "has the most",
   ], {
@@ -93,12 +114,12 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "({ tag }) => tag",
     to: "() => 0",
   }),
-  usedIdEvicted: bug("L4: … and ids in use stay", [COORDINATOR_TEST, "used once"], {
+  usedIdEvicted: bug("L4: ids in use are not evicted", [COORDINATOR_TEST, "single-use ids"], {
     file: ID,
     from: "saved.uses + 1",
     to: "0",
   }),
-  transactionWrittenWhole: bug("L5: a transaction is written as changes", [
+  transactionWrittenWhole: bug("L5: a transaction is written as deltas", [
     CHANGES_TEST,
     "in proportion",
   ], {
@@ -106,11 +127,15 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "logged.changeBytes <= stateBytes",
     to: "false",
   }),
-  outdatedChangeStays: bug("L5: … which a later state removes", [CHANGES_TEST, "compacted log"], {
-    file: ID,
-    from: "index < changes;",
-    to: "index < 0;",
-  }),
+  outdatedChangeStays: bug(
+    "L5: a later state removes the deltas",
+    [CHANGES_TEST, "compacted log"],
+    {
+      file: ID,
+      from: "index < changes;",
+      to: "index < 0;",
+    },
+  ),
   timeoutRestarts: bug(
     "L6: a timeout survives a failover",
     [COORDINATOR_TEST, "after a failover"],
@@ -120,9 +145,9 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "timeoutMs",
     },
   ),
-  wrongDateAborts: bug("L6: … and one wrong date aborts nothing", [
+  wrongDateAborts: bug("L6: clock skew on one node aborts nothing", [
     COORDINATOR_TEST,
-    "earliest possible",
+    "lower bound of the current time",
   ], {
     file: COORDINATOR,
     from: "earliestWallMs(this.#parts.clock) - id.saved",

@@ -1,12 +1,12 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of Raft.
+ * Planted bugs (`planted_bugs.ts`) for Raft.
  *
  * @module
  */
 
 import type { PlantedBug } from "./planted_bugs.ts";
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
   voteLeavesBeforeSync: {
     rule: "a vote is durable before it is sent",
@@ -19,7 +19,7 @@ export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 1000,
   },
   entriesAcknowledgedBeforeSync: {
-    rule: "a follower has entries durably before it acknowledges them",
+    rule: "a follower persists entries before it acknowledges them",
     edits: [{
       file: "raft/core_state.ts",
       from: "    this.sendWhenDurable({",
@@ -56,7 +56,7 @@ export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 1000,
   },
   snapshotWithoutResetOnDisk: {
-    rule: "… also on its disk, or they are back after a restart",
+    rule: "a snapshot also discards conflicting entries on disk",
     edits: [{
       file: "raft/snapshot_transfer.ts",
       from: "state.snapshotToPersist = { snapshot, installed: true };",
@@ -66,7 +66,7 @@ export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 2000,
   },
   twoMembershipChanges: {
-    rule: "a change of the members begins when the last one is committed",
+    rule: "a membership change starts only after the previous one is committed",
     edits: [{
       file: "raft/membership_change.ts",
       from: "  if (!isAllowed) {",
@@ -76,13 +76,13 @@ export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
     seedsMax: 100,
   },
   readWithoutQuorum: {
-    rule: "a leader answers a read when a quorum has confirmed that it leads",
+    rule: "a leader serves a read only after a quorum confirms its leadership",
     edits: [{
       file: "raft/read_index.ts",
       from: "state.pendingReads[count]!.round <= state.quorumRound",
       to: "state.pendingReads[count]!.round > 0",
     }, {
-      // An old leader mostly steps down in time. A new one doesn't know yet what is committed.
+      // An old leader usually steps down in time. A new leader doesn't have the current commit index yet.
       file: "raft/read_index.ts",
       from: "  if (!hasCommittedInTerm(state)) {",
       to: "  if (state.term < 0) {",

@@ -1,12 +1,12 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the read cache.
+ * Planted bugs (`planted_bugs.ts`) for the read cache.
  *
  * @module
  */
 
 import type { PlantedBug } from "./planted_bugs.ts";
 
-/** A bug in a file of the cache that the test beside it finds. */
+/** Creates a bug in a cache module that the module's unit test detects. */
 function inCache(
   rule: string,
   { filter, from, name, to }: { name: string; filter: string; from: string; to: string },
@@ -16,12 +16,12 @@ function inCache(
   return { rule, edits: [{ file: `${path}.ts`, from, to }], scenario: null, seedsMax: 1, test };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_READ_CACHE_BUGS: Readonly<Record<string, PlantedBug>> = {
-  prefetchPassesBound: inCache("a prefetched read is cut at its reader's bound", {
+  prefetchPassesBound: inCache("a prefetched read is truncated at its consumer's limit", {
     name: "disk_source",
-    filter: "passes the bound",
-    from: "{ ...entries, ...sliceMessages(entries, wanted) };",
+    filter: "exceeds the bound",
+    from: "{ ...entries, ...sliceMessages(entries, requested) };",
     to: "entries;",
   }),
   pinnedRangeEvicted: inCache("a pinned range is not evicted", {
@@ -30,7 +30,7 @@ export const PLANTED_READ_CACHE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "({ pins }) => pins === 0",
     to: "({ pins }) => pins >= 0",
   }),
-  cacheStarvesKind: inCache("each kind may have one range for a reader", {
+  cacheStarvesKind: inCache("each kind of source may always cache one range for a consumer", {
     name: "range_cache",
     filter: "still serves each kind",
     from: 'return own.usedBytes === 0 && priority !== "prefetch";',

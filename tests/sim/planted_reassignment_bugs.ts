@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for changing a topic's replication factor.
+ * Planted bugs (`planted_bugs.ts`) for changes to a topic's replication factor.
  *
  * @module
  */
@@ -14,7 +14,7 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_REASSIGNMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
   openSetReassigned: tested(
     "a reassignment changes no segment's replica set",
@@ -26,13 +26,13 @@ export const PLANTED_REASSIGNMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   reassignmentRepeated: tested(
-    "a repeated reassignment doesn't undo a later one",
-    [COMMAND_TEST, "repeated after a later one"],
+    "a duplicate reassignment doesn't undo a later one",
+    [COMMAND_TEST, "retried after a later reassignment"],
     { file: COMMAND, from: "topic.reassignments !== command.expectedReassignments", to: "false" },
   ),
   offsetsFactorLowered: tested(
     "the replication factor of the offsets topic is never lowered",
-    [CLUSTER_TEST, "refuses what it can't do"],
+    [CLUSTER_TEST, "rejects unsupported requests"],
     {
       file: "server/broker/reassignments.ts",
       from: "if (isInternal(topic.name)) mustRaiseOffsetsFactor(topic, target);",

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for requests, tables, and reads past holes.
+ * Planted bugs (`planted_bugs.ts`) for request handling, key lookups, and reads past holes.
  *
  * @module
  */
@@ -10,19 +10,19 @@ const INDEX = "server/features/compaction/key_lookup/key_index.ts";
 const TABLES = "server/features/compaction/key_lookup/tables.ts";
 const HOLES = "server/partitions/read/fetch_past_holes.ts";
 const BUGS_TEST = "tests/sim/request_bugs_test.ts";
-const TABLES_TEST = "tests/sim/tables_test.ts";
-const LIMITS_TEST = "tests/sim/table_limits_test.ts";
-const RESTORES_TEST = "tests/sim/hard_restores_test.ts";
+const TABLES_TEST = "tests/sim/key_lookups_test.ts";
+const LIMITS_TEST = "tests/sim/key_lookup_limits_test.ts";
+const RESTORES_TEST = "tests/sim/restore_edge_cases_test.ts";
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
-  keyWaitThrowsAtAbort: tested("X1: a hang-up ends only the wait", [
-    "tests/sim/hang_ups_test.ts",
-    "A node stops without a bug",
+  keyWaitThrowsAtAbort: tested("X1: a disconnect cancels only the wait", [
+    "tests/sim/client_disconnects_test.ts",
+    "A node stops without",
   ], {
     file: "server/features/compaction/key_lookup/table_watch.ts",
     from: "if (this.#waiters.size === 0) this.#growth?.cancel();",
@@ -30,13 +30,13 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   abortListenerUnguarded: tested("X1: an exception after an abort fails only its request", [
     BUGS_TEST,
-    "reaction to a hang-up",
+    "disconnect handler",
   ], {
     file: "server/protocols/http/live.ts",
     from: "await untilAborted([ended], growth.done);",
     to: `ended.addEventListener("abort", () => growth.cancel()); await growth.done;`,
   }),
-  timerUnguarded: tested("X1: an exception in a session's timer ends only its connection", [
+  timerUnguarded: tested("X1: an exception in a session's timer closes only its connection", [
     "server/protocols/connection_guard_test.ts",
     "in a timer",
   ], {
@@ -53,15 +53,15 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
-  brokenInvariantCaught: tested("X2: a broken invariant stops the node, whoever catches it", [
+  brokenInvariantCaught: tested("X2: a violated invariant stops the node, even if it is caught", [
     BUGS_TEST,
-    "broken invariant",
+    "violated invariant",
   ], {
     file: "world/assert.ts",
     from: "globalThis.dispatchEvent?.(new CustomEvent(BROKEN_INVARIANT, { detail: error }));",
     to: "",
   }),
-  tableEndsAtStableOffset: tested("V1: a table reads past the last stable offset", [
+  tableEndsAtStableOffset: tested("V1: a key index reads past the last stable offset", [
     TABLES_TEST,
     "while transactions are open",
   ], {
@@ -69,7 +69,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "index.end < committed.highWatermark &&",
     to: "index.end < end &&",
   }),
-  tableKeepsAbortedKeys: tested("V1: a table applies a transaction's keys at its commit marker", [
+  tableKeepsAbortedKeys: tested("V1: a key index applies a transaction at its commit marker", [
     TABLES_TEST,
     "while transactions are open",
   ], {
@@ -85,23 +85,23 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "[...found[at]!, ...own]",
     to: "own",
   }),
-  tombstoneCopyHides: tested("V3: the copy of a tombstone hides nothing in other partitions", [
+  tombstoneCopyHides: tested("V3: a copied tombstone shadows nothing in other partitions", [
     TABLES_TEST,
-    "hides no later value",
+    "shadows no later value",
   ], {
     file: TABLES,
     from: "isNewer && !isTombstoneCopy(message);",
     to: "isNewer;",
   }),
-  tablesEvictOthers: tested("V5: the user whose tables take most memory gives way", [
+  tablesEvictOthers: tested("V5: eviction starts with the user whose key indexes use most memory", [
     LIMITS_TEST,
-    "evict a smaller table",
+    "evict a smaller index",
   ], {
     file: "server/features/compaction/key_lookup/table_cache.ts",
     from: "each[1] > largest[1]",
     to: "each[1] < largest[1]",
   }),
-  keyWaitersWaitAlone: tested("V6: the waiters of a table share one wait", [
+  keyWaitersWaitAlone: tested("V6: the waiters on a key index share one wait", [
     LIMITS_TEST,
     "share one wait",
   ], {
@@ -110,17 +110,17 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   filterKeepsTurn: tested(
-    "V7: a search of a long message takes turns",
-    [LIMITS_TEST, "take turns"],
+    "V7: a search in a large message yields to the event loop",
+    [LIMITS_TEST, "yield to the event loop"],
     {
       file: "server/protocols/http/filter_scan.ts",
       from: "if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);",
       to: "",
     },
   ),
-  holeStopsReaders: tested("V4: queues and tables go on behind a hole", [
+  holeStopsReaders: tested("V4: queues and key lookups continue after a hole", [
     RESTORES_TEST,
-    "goes on behind a hole",
+    "after a hole",
   ], {
     file: HOLES,
     from: "if (isHole(segment)) return",

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for the nodes' secret and the owner token.
+ * Planted bugs (`planted_bugs.ts`) for the cluster secret and the owner token.
  *
  * @module
  */
@@ -8,30 +8,30 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const ROTATION_TEST = "tests/sim/secret_rotation_test.ts";
 
-/** `filter`: a part of the name of the test that finds it. */
+/** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, test: { file, filter }, seedsMax: 1 };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
-  removalKeepsSecret: bug("each removal of a node replaces the secret", [
+  removalKeepsSecret: bug("each removal of a node rotates the secret", [
     ROTATION_TEST,
-    "disk of a removed node",
+    "tokens of a removed node",
   ], {
     file: "server/metadata/state.ts",
     from: "{ ...this.secret, isDue: true }",
     to: "{ ...this.secret }",
   }),
-  retiredSecretAdmits: bug("a replaced secret only authenticates a refusal", [
+  retiredSecretAdmits: bug("a retired secret only authenticates a rejection", [
     ROTATION_TEST,
-    "disk of a removed node",
+    "tokens of a removed node",
   ], {
     file: "server/cluster/membership/admission.ts",
     from: " || !hello.isOutdated) return admission;",
     to: " || !hello.isOutdated || hello.isAuthenticated) return admission;",
   }),
-  oldConnectionStays: bug("a connection proves the new secret, or is closed", [
+  oldConnectionStays: bug("a connection authenticates with the new secret, or is closed", [
     ROTATION_TEST,
     "closes the connections",
   ], {
@@ -39,7 +39,7 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "      rpcServer.disconnect(isOld, why);\n",
     to: "",
   }),
-  forgedRotation: bug("a rotation counts only if it has the node's present secret", [
+  forgedRotation: bug("a rotation is valid only if it is based on the node's current secret", [
     "server/cluster/membership/sealed_secret_test.ts",
     "forged",
   ], {
@@ -65,13 +65,13 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   tokenGoesToAddress: bug("the owner token is sent only to the socket in the data directory", [
     "cli/common/owner_socket_test.ts",
-    "no address",
+    "never over TCP",
   ], {
     file: "cli/common/owner_socket.ts",
     from: ", network: { connect } };",
     to: " };",
   }),
-  tokenWorksAnywhere: bug("the owner token counts only on the node's machine", [
+  tokenWorksAnywhere: bug("the owner token is valid only on the node's host", [
     "server/auth/access_control_test.ts",
     "own machine",
   ], {

@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of the rules for an untrusted bucket, and of the restore rules that came with them.
+ * Planted bugs (`planted_bugs.ts`) for the handling of an untrusted bucket, and for related restore rules.
  *
  * @module
  */
@@ -11,14 +11,14 @@ const PINNED_PATH = "world/real/pinned_path.ts";
 const DIRECTORY_TEST = "world/real/directory_store_test.ts";
 const HOSTILE_TEST = "tests/sim/hostile_restore_test.ts";
 const OFFLOAD_TEST = "tests/sim/tiered_storage_test.ts";
-const RESTORE_TEST = "tests/sim/hard_restores_test.ts";
+const RESTORE_TEST = "tests/sim/restore_edge_cases_test.ts";
 
-/** `filter`: a part of the name of the test that finds it. */
+/** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: "briefBucket", test: { file, filter }, seedsMax: 1 };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
   readWithoutLimit: bug("U1: every read has a size limit", [
     "server/features/backup/formats_test.ts",
@@ -28,7 +28,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: " && end - start <= bytesMax) return",
     to: ") return",
   }),
-  responseWithoutLimit: bug("U1: … also a response of S3", [
+  responseWithoutLimit: bug("U1: every S3 response has a size limit", [
     "world/real/s3/store_test.ts",
     "at its size limit",
   ], {
@@ -36,7 +36,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (bytes.length <= bytesMax) return bytes;",
     to: "return bytes;",
   }),
-  folderLinkFollowed: bug("U2: no path leads out of a directory", [
+  folderLinkFollowed: bug("U2: no path escapes the backup directory", [
     DIRECTORY_TEST,
     "link to a directory",
   ], {
@@ -44,12 +44,15 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "constants.O_DIRECTORY | constants.O_NOFOLLOW",
     to: "constants.O_DIRECTORY",
   }),
-  fileLinkFollowed: bug("U2: … nor does an object's name", [DIRECTORY_TEST, "only regular files"], {
+  fileLinkFollowed: bug("U2: no object name escapes the backup directory", [
+    DIRECTORY_TEST,
+    "only regular files",
+  ], {
     file: PINNED_PATH,
     from: "O_PATH | constants.O_NOFOLLOW",
     to: "O_PATH",
   }),
-  pathUsedAfterCheck: bug("U2: … nor a link that comes after the check", [
+  pathUsedAfterCheck: bug("U2: a link that is created after the check isn't followed", [
     DIRECTORY_TEST,
     "during a call",
   ], {
@@ -57,7 +60,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "this.path = handle === null ? path : `${DESCRIPTORS}/${handle.fd}`;",
     to: "this.path = handle === null ? path : Deno.readLinkSync(`${DESCRIPTORS}/${handle.fd}`);",
   }),
-  foreignFileTidied: bug("U2: … and only our own files are tidied", [
+  foreignFileTidied: bug("U2: cleanup removes only the cluster's own files", [
     DIRECTORY_TEST,
     "only temporary files",
   ], {
@@ -65,7 +68,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (!UNFINISHED_NAME.test(name)) continue;",
     to: "",
   }),
-  hardLinkDisclosed: bug("U2: … and a copy discloses no hard link's target", [
+  hardLinkDisclosed: bug("U2: a copy never discloses the target of a hard link", [
     DIRECTORY_TEST,
     "hard link",
   ], {
@@ -73,7 +76,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "> 1 ? OWNER_MODE : FILE_MODE;",
     to: "> 1 ? FILE_MODE : FILE_MODE;",
   }),
-  blockDigestIgnored: bug("U3: a block has the digest that its index names", [
+  blockDigestIgnored: bug("U3: a block matches the digest in its index", [
     OFFLOAD_TEST,
     "A forged block",
   ], {
@@ -81,7 +84,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: 'if ("sha256" in block &&',
     to: "if (false &&",
   }),
-  indexDigestIgnored: bug("U3: … and an index the one in metadata", [
+  indexDigestIgnored: bug("U3: an index matches the digest in metadata", [
     OFFLOAD_TEST,
     "A forged index",
   ], {
@@ -89,28 +92,28 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (expected !== null && sha256 !== expected) {",
     to: "if (false) {",
   }),
-  restoreIgnoresDigest: bug("U3: … also in a restore", [RESTORE_TEST, "no forged segment"], {
+  restoreIgnoresDigest: bug("U3: a restore verifies digests", [RESTORE_TEST, "a forged segment"], {
     file: "server/features/backup/restore/plan.ts",
     from: "    sha256: segment.sha256,",
     to: "    sha256: null,",
   }),
-  forgeryReadFromTails: bug("U3: … which takes no tails in a forgery's place", [
+  forgeryReadFromTails: bug("U3: a restore doesn't replace a forged segment with tail objects", [
     RESTORE_TEST,
-    "no forged segment",
+    "a forged segment",
   ], {
     file: "server/features/backup/restore/backup_records.ts",
     from: "if (error instanceof DigestMismatchError) this.#tampered.add(object);",
     to: "",
   }),
-  restorePointBelieved: bug("U4: a restore point's content is checked", [
+  restorePointBelieved: bug("U4: a restore point's content is validated", [
     HOSTILE_TEST,
-    "impossible names",
+    "invalid names or numbers",
   ], {
     file: "server/features/backup/restore_point.ts",
     from: "  mustBeValidRestorePoint(restorePoint);",
     to: "",
   }),
-  snapshotBreaksInvariant: bug("U4: … and no snapshot stops a node", [
+  snapshotBreaksInvariant: bug("U4: no malformed snapshot stops a node", [
     HOSTILE_TEST,
     "without an open segment",
   ], {
@@ -118,7 +121,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (segments.at(-1)?.count === null) return segments;",
     to: "if (segments) return segments;",
   }),
-  unknownProducerRecovers: bug("M9: … and one that the restore point lacks is fenced", [
+  unknownProducerRecovers: bug("M9: a producer that the restore point lacks is fenced", [
     RESTORE_TEST,
     "fences transactional",
   ], {
@@ -126,7 +129,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "!now.isOwnProducerId(known.producerId)",
     to: "false",
   }),
-  importTakesDefaults: bug("M10: a restored topic takes no defaults", [
+  importTakesDefaults: bug("M10: a restored topic inherits no cluster defaults", [
     RESTORE_TEST,
     "none of the cluster's defaults",
   ], {

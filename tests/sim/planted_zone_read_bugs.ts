@@ -1,5 +1,5 @@
 /**
- * The planted bugs (`planted_bugs.ts`) of consumers that read in their own zone.
+ * Planted bugs (`planted_bugs.ts`) for follower fetching in the consumer's zone.
  *
  * @module
  */
@@ -12,7 +12,7 @@ const FOLLOWED_TEST = "server/partitions/routing/followed_segments_test.ts";
 const ROUTER = "server/partitions/read/fetch.ts";
 const ZONE_FETCH = "server/partitions/read/zone_fetch.ts";
 
-/** A bug that a test finds, by default one in `zone_reads_test.ts`. */
+/** Creates a bug that a test detects, by default one in `zone_reads_test.ts`. */
 function foundBy(
   { file = "tests/sim/zone_reads_test.ts", filter, rule }: {
     file?: string;
@@ -24,10 +24,10 @@ function foundBy(
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
 }
 
-/** By name. */
+/** The planted bugs of this file, by name. */
 export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
   followerServesTail: foundBy({
-    rule: "a follower reads its replica only up to the committed end",
+    rule: "a follower reads its replica only up to the high watermark",
     filter: "uncommitted tail",
   }, {
     file: ROUTER,
@@ -35,16 +35,16 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "baseOffset + (count ?? Infinity);",
   }),
   followerEndNotConfirmed: foundBy({
-    rule: "a follower reports an end only after the leader's response",
-    filter: "reports no end",
+    rule: "a follower reports a high watermark only after the leader confirms it",
+    filter: "reports neither the end",
   }, {
     file: FETCH,
     from: "if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;",
     to: "",
   }),
   followerRefusesOffset: foundBy({
-    rule: "only the leader says that an offset is after the end",
-    filter: "reports no end",
+    rule: "only the leader reports that an offset is beyond the high watermark",
+    filter: "reports neither the end",
   }, {
     file: ROUTER,
     from: "  const followed = routes.followed.of(view.partition);",
@@ -52,29 +52,29 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
   const followed = routes.followed.of(view.partition);`,
   }),
   followerIgnoresTransactions: foundBy({
-    rule: "a follower takes a committed end together with its transactions",
-    filter: "undecided and aborted",
+    rule: "a follower updates its high watermark and last stable offset together",
+    filter: "unstable and aborted",
   }, {
     file: FOLLOWED,
-    from: "{ ...view, ...told };",
-    to: "{ ...view, highWatermark: told.highWatermark };",
+    from: "{ ...view, ...reported };",
+    to: "{ ...view, highWatermark: reported.highWatermark };",
   }),
   followedEndOutlivesSeal: foundBy({
-    rule: "what a leader has told applies to its segment only",
+    rule: "a leader's high watermark applies only to its segment",
     file: FOLLOWED_TEST,
-    filter: "at its seal",
+    filter: "when it is sealed",
   }, { file: FOLLOWED, from: "if (known?.number === number)", to: "if (known)" }),
   preferredNodeIsNoReplica: foundBy({
-    rule: "a consumer is sent only to a replica of the open segment",
-    filter: "is sent only to",
+    rule: "a consumer is redirected only to a replica of the open segment",
+    filter: "is redirected only to",
   }, {
     file: ZONE_FETCH,
     from: "const nearby = replicas.filter(",
     to: "const nearby = [1, 2, 3, 4, 5, 6].filter(",
   }),
   cutOffFollowerKeepsConsumers: foundBy({
-    rule: "a follower that can't confirm the end returns an error",
-    filter: "sends its consumers away",
+    rule: "a follower that can't confirm the high watermark returns an error",
+    filter: "redirects its consumers",
   }, {
     file: ZONE_FETCH,
     from: 'if (isNetworkIsolated) return "cutOff";',

@@ -1,9 +1,9 @@
 /**
- * The world of one simulated process. The process can be killed (none of its code runs again) and paused (its events
- * are delayed, as with SIGSTOP), and its clock can run at another rate.
+ * The `World` of one simulated process. The process can be killed (none of its code runs again) or paused (its events
+ * are delayed, as with SIGSTOP), and its clock can drift.
  *
- * A node's code can't be stopped from outside. So everything that could wake it goes through a gate: timers, and the
- * results of network and disk.
+ * A node's code can't be stopped from outside, so every event that could wake it passes through a gate: timers, and
+ * network and disk completions.
  *
  * @module
  */
@@ -28,19 +28,19 @@ import {
 } from "../../world/mod.ts";
 import type { SimClock } from "./world/mod.ts";
 
-/** Called with a process's bytes before they are sent. Returns the bytes that are sent. `remote` is `host:port`. */
+/** Called with a process's outgoing bytes. Returns the bytes to send. `remote` is `host:port`. */
 export type Tap = (remote: string, bytes: Uint8Array) => Uint8Array;
 
-/** A busy process looks so rarely what its clients have sent, in milliseconds. */
+/** Interval at which a busy process polls its client connections, in milliseconds. */
 const TURN_MS = 5;
 
-/** Passes a process's events on, delays them, or drops them. */
+/** Delivers, delays or drops the events of one process. */
 export class Gate {
   readonly #clock: SimClock;
   #isDead = false;
   #isPaused = false;
   #held: (() => void)[] = [];
-  /** What the next turn of the event loop handles. */
+  /** The events for the next event loop turn. */
   #arrived: (() => void)[] = [];
 
   constructor(clock: SimClock) {
@@ -65,7 +65,7 @@ export class Gate {
     this.#isPaused = true;
   }
 
-  /** Passes the delayed events on, in their order. */
+  /** Delivers the delayed events in order. */
   resume(): void {
     this.#isPaused = false;
     for (const event of this.#held.splice(0)) this.#clock.soon(() => this.pass(event));
@@ -77,7 +77,7 @@ export class Gate {
     else event();
   }
 
-  /** Passes an event on together with others, before any microtask runs, as the event loop of a busy process does. */
+  /** Delivers an event in one batch with others, before any microtask runs, as a busy event loop does. */
   passInTurn(event: () => void): void {
     if (this.#arrived.push(event) > 1) return;
     const handleAll = () => {
@@ -86,8 +86,8 @@ export class Gate {
     this.#clock.after(TURN_MS, () => this.pass(handleAll));
   }
 
-  /** The promise as the process sees it. For a dead process it never settles. */
-  answer<T>(promise: Promise<T>): Promise<T> {
+  /** Passes a promise through the gate. The result never settles if the process is dead. */
+  guard<T>(promise: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       promise.then(
         (value) => this.pass(() => resolve(value)),
@@ -97,7 +97,7 @@ export class Gate {
   }
 }
 
-/** A timer of a process's own clock. */
+/** A timer on the process's local clock. */
 interface OwnTimer {
   readonly atMs: number;
   readonly task: () => void;
@@ -106,23 +106,23 @@ interface OwnTimer {
 }
 
 /** Each call to `nowMs()` advances the clock by at least 1 to 16 times this, in milliseconds. */
-const LOOK_MS = 1e-4;
+const POLL_MS = 1e-4;
 
 /**
- * A clock behind a gate, which runs `rate` times as fast as simulated time. Simulated time doesn't advance while an
- * event runs. This clock does, a little: as in reality, code that reads the time twice gets two different times. A
- * timer can be early by the same amount.
+ * A gated clock that runs `rate` times as fast as simulated time. Simulated time doesn't advance while an event runs,
+ * but this clock advances slightly, so that two reads return different times, as on a real host. A timer can fire early
+ * by the same amount.
  */
 export class ProcessClock implements Clock {
   readonly turns: Scheduler = new Scheduler(this);
   readonly #base: SimClock;
   readonly #gate: Gate;
   #rate: number;
-  /** When the rate last changed, by this clock and in simulated time. */
+  /** The time of the last rate change, by this clock and in simulated time. */
   #changed: { ownMs: number; baseMs: number };
   #seenMs = 0;
   #looks = 0;
-  /** How much its date is wrong, in milliseconds. */
+  /** Wall-clock skew, in milliseconds. */
   dateErrorMs = 0;
   /** All pending timers with a delay. */
   readonly #timers: Set<OwnTimer> = new Set();
@@ -134,7 +134,7 @@ export class ProcessClock implements Clock {
     this.#changed = { ownMs: 0, baseMs: base.nowMs() };
   }
 
-  /** Changes the clock's rate, also for pending timers. */
+  /** Changes the clock's rate, including for pending timers. */
   setRate(rate: number): void {
     if (rate === this.#rate) return;
     const ownMs = this.nowMs();
@@ -150,7 +150,7 @@ export class ProcessClock implements Clock {
     const { ownMs, baseMs } = this.#changed;
     const nowMs = ownMs + (this.#base.nowMs() - baseMs) * this.#rate;
     this.#looks = 5 * this.#looks + 3 & 15;
-    return this.#seenMs = Math.max(nowMs, this.#seenMs + LOOK_MS * (1 + this.#looks));
+    return this.#seenMs = Math.max(nowMs, this.#seenMs + POLL_MS * (1 + this.#looks));
   }
 
   wallMs(): number {
@@ -183,9 +183,9 @@ export class ProcessClock implements Clock {
   }
 }
 
-/** A host's network behind a gate. `tap` sees everything that is written. */
+/** A host's gated network. All outgoing bytes pass through `tap`. */
 export class ProcessNetwork implements Network {
-  /** Said so that nodes leave their frames as they are, and `tap` can change them. */
+  /** Claims encryption, so that nodes send their frames unprotected and `tap` can modify them. */
   readonly isEncrypted = true;
   readonly #base: Network;
   readonly #gate: Gate;
@@ -193,8 +193,8 @@ export class ProcessNetwork implements Network {
   readonly #busyPort: number | null;
 
   /**
-   * @param options.busyPort Connections to this port are used as in reality: one turn of the event loop handles what has
-   * arrived for all of them, and some can do without promises.
+   * @param options.busyPort Connections to this port behave as on a real node: one event loop turn handles the input of
+   * all of them, and some use the promise-free API.
    */
   constructor(
     base: Network,
@@ -208,12 +208,12 @@ export class ProcessNetwork implements Network {
   }
 
   async listen(address: Address): Promise<Listener> {
-    const listener = await this.#gate.answer(this.#base.listen(address));
+    const listener = await this.#gate.guard(this.#base.listen(address));
     const isBusy = address.port === this.#busyPort;
     return {
       address: listener.address,
       accept: () =>
-        this.#gate.answer(
+        this.#gate.guard(
           listener.accept().then((connection) => connection && this.#wrap(connection, isBusy)),
         ),
       close: () => this.#gate.isDead || listener.close(),
@@ -222,7 +222,7 @@ export class ProcessNetwork implements Network {
 
   connect(address: Address, options: ConnectOptions): Promise<Connection> {
     if (this.#gate.isDead) return new Promise(() => {});
-    return this.#gate.answer(
+    return this.#gate.guard(
       this.#base.connect(address, options).then((connection) => this.#wrap(connection, false)),
     );
   }
@@ -248,7 +248,7 @@ export class ProcessNetwork implements Network {
       remote: connection.remote,
       direct: direct && {
         receive: (into, onReceived) => receive(into, onReceived, () => onReceived(null)),
-        // The tap changes nothing that clients get.
+        // The tap doesn't modify responses to clients.
         send: (bytes) => {
           if (gate.isDead) return 0;
           const sent = direct.send(bytes);
@@ -261,18 +261,18 @@ export class ProcessNetwork implements Network {
         if (gate.isDead) return new Promise(() => {});
         const leaving = this.#tap(connection.remote, bytes);
         // The tap may have killed the process.
-        return gate.isDead ? new Promise(() => {}) : gate.answer(connection.write(leaving));
+        return gate.isDead ? new Promise(() => {}) : gate.guard(connection.write(leaving));
       },
       close: () => gate.isDead || connection.close(),
     };
   }
 }
 
-/** A bucket behind a gate. What a process has sent before its end still arrives. */
+/** A gated bucket. Requests that a process sent before it died still arrive. */
 export function processStore(base: ObjectStore, gate: Gate): ObjectStore {
   const gated =
     <Args extends unknown[], T>(call: (...args: Args) => Promise<T>) =>
-    (...args: Args): Promise<T> => gate.isDead ? new Promise(() => {}) : gate.answer(call(...args));
+    (...args: Args): Promise<T> => gate.isDead ? new Promise(() => {}) : gate.guard(call(...args));
   return {
     url: base.url,
     put: gated(base.put),
@@ -287,7 +287,7 @@ export function processStore(base: ObjectStore, gate: Gate): ObjectStore {
   };
 }
 
-/** A disk behind a gate. `onChange` is called before each change. */
+/** A gated disk. `onChange` is called before each change. */
 export class ProcessDisk implements Disk {
   readonly backend = "simulated";
   readonly reason: string;
@@ -303,61 +303,61 @@ export class ProcessDisk implements Disk {
   }
 
   get lost(): Promise<DiskError> {
-    return this.#gate.answer(this.#base.lost);
+    return this.#gate.guard(this.#base.lost);
   }
   newBuffer(lengthBytes: number): Uint8Array {
     return this.#base.newBuffer(lengthBytes);
   }
   list(): Promise<{ name: string; sizeBytes: number }[]> {
-    return this.#gate.answer(this.#base.list());
+    return this.#gate.guard(this.#base.list());
   }
   open(name: string, options: OpenOptions): Promise<DiskFile> {
-    return this.#gate.answer(this.#base.open(name, options));
+    return this.#gate.guard(this.#base.open(name, options));
   }
   allocate(file: DiskFile, sizeBytes: number, tail?: Uint8Array): Promise<void> {
     this.#onChange("allocate");
-    return this.#gate.answer(this.#base.allocate(file, sizeBytes, tail));
+    return this.#gate.guard(this.#base.allocate(file, sizeBytes, tail));
   }
   punchHole(range: DiskRange): Promise<boolean> {
     this.#onChange("punchHole");
-    return this.#gate.answer(this.#base.punchHole(range));
+    return this.#gate.guard(this.#base.punchHole(range));
   }
   fillHole(range: DiskRange): Promise<void> {
     this.#onChange("fillHole");
-    return this.#gate.answer(this.#base.fillHole(range));
+    return this.#gate.guard(this.#base.fillHole(range));
   }
   closeFile(file: DiskFile): Promise<void> {
-    return this.#gate.answer(this.#base.closeFile(file));
+    return this.#gate.guard(this.#base.closeFile(file));
   }
   remove(name: string): Promise<void> {
     this.#onChange("remove");
-    return this.#gate.answer(this.#base.remove(name));
+    return this.#gate.guard(this.#base.remove(name));
   }
   commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     this.#onChange("commit");
-    return this.#gate.answer(this.#base.commit(writes, syncs));
+    return this.#gate.guard(this.#base.commit(writes, syncs));
   }
   write(writes: readonly DiskWrite[]): Promise<void> {
     this.#onChange("write");
-    return this.#gate.answer(this.#base.write(writes));
+    return this.#gate.guard(this.#base.write(writes));
   }
   sync(files: readonly DiskFile[]): Promise<void> {
-    return this.#gate.answer(this.#base.sync(files));
+    return this.#gate.guard(this.#base.sync(files));
   }
   reload(files: readonly DiskFile[]): Promise<void> {
-    return this.#gate.answer(this.#base.reload(files));
+    return this.#gate.guard(this.#base.reload(files));
   }
   read(reads: readonly DiskRead[]): Promise<void> {
-    return this.#gate.answer(this.#base.read(reads));
+    return this.#gate.guard(this.#base.read(reads));
   }
   readSmall(name: string): Promise<Uint8Array | null> {
-    return this.#gate.answer(this.#base.readSmall(name));
+    return this.#gate.guard(this.#base.readSmall(name));
   }
   writeSmall(name: string, bytes: Uint8Array): Promise<void> {
     this.#onChange("writeSmall");
-    return this.#gate.answer(this.#base.writeSmall(name, bytes));
+    return this.#gate.guard(this.#base.writeSmall(name, bytes));
   }
   close(): Promise<void> {
-    return this.#gate.answer(this.#base.close());
+    return this.#gate.guard(this.#base.close());
   }
 }

@@ -12,7 +12,7 @@ import { QUEUE, setUp } from "./queues/directed.ts";
 const PATH = "/v1/topics/t/queues/q";
 const LEASE_MS = 1000;
 
-/** A queue with jobs in each partition, and its workers. */
+/** Creates a queue with messages in each partition, and its workers. */
 async function withJobs(seed: string, { attempts = 5, count = 100, nodes = 1, partitions = 1 }) {
   const shape = { nodes, maxSegmentEntries: 10_000 };
   const cluster = await setUp(seed, `partitions=${partitions}`, shape);
@@ -43,7 +43,7 @@ async function withJobs(seed: string, { attempts = 5, count = 100, nodes = 1, pa
     add,
     http,
     takeJobs: (count = 1000): Promise<Jobs> => http(`POST ${PATH}/take?count=${count}`),
-    /** Returns the distinct codes. */
+    /** Sends acknowledgements, and returns the distinct result codes. */
     tell: async (action: string, jobs: Jobs["jobs"], more = {}) => {
       const receipts = jobs.map(({ receipt }) => receipt);
       const { results } = await http(`POST ${PATH}/${action}`, { receipts, ...more });
@@ -89,7 +89,7 @@ async function withJobs(seed: string, { attempts = 5, count = 100, nodes = 1, pa
   };
 }
 
-Deno.test("A job that crashes its HTTP worker dies alone, with partitions on several nodes", async () => {
+Deno.test("A message that crashes its HTTP worker is the only one dead-lettered, with partitions on several nodes", async () => {
   const { finish, report, takeJobs, tell, wait } = await withJobs("poison", {
     nodes: 3,
     partitions: 4,
@@ -97,10 +97,10 @@ Deno.test("A job that crashes its HTTP worker dies alone, with partitions on sev
   });
   const sizes: number[] = [];
   let done = 0;
-  for (let taken; (taken = await takeJobs()).jobs.length > 0;) {
-    const { alone, jobs } = taken;
-    assert.equal(alone, jobs.some(({ attempt }) => attempt === 5));
-    assert.ok(!alone || jobs.length === 1);
+  for (let acquired; (acquired = await takeJobs()).jobs.length > 0;) {
+    const { isolated, jobs } = acquired;
+    assert.equal(isolated, jobs.some(({ attempt }) => attempt === 5));
+    assert.ok(!isolated || jobs.length === 1);
     if (jobs.some(({ offset, partition }) => partition === 2 && offset === 10)) {
       sizes.push(jobs.length);
       await wait(2 * LEASE_MS);
@@ -111,14 +111,14 @@ Deno.test("A job that crashes its HTTP worker dies alone, with partitions on sev
   finish();
 });
 
-Deno.test("A last attempt is not starved by new jobs", async () => {
+Deno.test("A last delivery attempt is not starved by new messages", async () => {
   const { add, finish, takeJobs, tell } = await withJobs("starved", {
     attempts: 2,
     partitions: 3,
     count: 1,
   });
   const first = (await takeJobs()).jobs;
-  await add(0, 1); // so it is asked first
+  await add(0, 1); // so that this partition is polled first
   assert.equal(await tell("release", first.filter(({ partition }) => partition === 1)), "done");
   const attempts: number[] = [];
   for (let round = 0; round < 4; round++) {
@@ -131,20 +131,20 @@ Deno.test("A last attempt is not starved by new jobs", async () => {
   finish();
 });
 
-Deno.test("A job that was not begun keeps its attempts, also if the worker says so late or twice", async () => {
+Deno.test("Returning an unprocessed message costs no delivery attempt, even if the return is late or repeated", async () => {
   const { finish, report, takeJobs, tell, wait } = await withJobs("not begun", { attempts: 2 });
   for (let round = 0; round < 10; round++) {
     const { jobs } = await takeJobs();
     assert.deepEqual(jobs.map(({ attempt }) => attempt), Array(100).fill(1));
     if (round % 2 === 1) await wait(2 * LEASE_MS);
-    assert.equal(await tell("release", jobs, { begun: false }), "done");
-    assert.equal(await tell("release", jobs, { begun: false }), "done");
+    assert.equal(await tell("release", jobs, { started: false }), "done");
+    assert.equal(await tell("release", jobs, { started: false }), "done");
   }
   assert.equal((await report()).waiting, 100);
   finish();
 });
 
-Deno.test("A take whose client hangs up before the response costs no attempt", async () => {
+Deno.test("A take request whose client disconnects before the response costs no delivery attempt", async () => {
   const cluster = await withJobs("hang-up", { attempts: 1, count: 1, nodes: 3 });
   const { clock, finish, join, leader, machines, report, takeJobs, wait } = cluster;
   const { host } = machines.find((machine) => machine !== leader())!;
@@ -172,7 +172,7 @@ Deno.test("A take whose client hangs up before the response costs no attempt", a
   finish();
 });
 
-Deno.test("A share consumer that closes in order costs no attempt", async () => {
+Deno.test("A share consumer that closes gracefully costs no delivery attempt", async () => {
   const { finish, join, report } = await withJobs("closes", { attempts: 1 });
   for (let done = 0; done < 100;) {
     const member = await join();
@@ -189,7 +189,7 @@ Deno.test("A share consumer that closes in order costs no attempt", async () => 
   finish();
 });
 
-Deno.test("A node that stops in order costs its share sessions no attempt", async () => {
+Deno.test("A graceful node shutdown costs its share sessions no delivery attempt", async () => {
   const cluster = await withJobs("node stops", { attempts: 1, nodes: 3 });
   const { clock, configure, finish, join, leader, machines, report } = cluster;
   await configure("share.record.lock.duration.ms", "600000");
@@ -202,7 +202,7 @@ Deno.test("A node that stops in order costs its share sessions no attempt", asyn
   finish();
 });
 
-Deno.test("A job that makes its share consumer close in order dies, and alone", async () => {
+Deno.test("A message that keeps closing its share consumer gracefully is the only one dead-lettered", async () => {
   const { finish, join, report } = await withJobs("throws", {});
   let done = 0, closes = 0;
   for (let member = await join(), jobs; (jobs = await member.poll()).length > 0;) {
@@ -216,12 +216,12 @@ Deno.test("A job that makes its share consumer close in order dies, and alone", 
   finish();
 });
 
-Deno.test("A late acknowledgement counts while the job waits, and only then", async () => {
+Deno.test("A late acknowledgement counts only while the message waits for redelivery", async () => {
   const cluster = await withJobs("late", { count: 1000 });
   const { call, configure, finish, report, takeJobs, tell, wait } = cluster;
   await configure("share.release.backoff.mode", "fixed");
   const { jobs } = await takeJobs();
-  await wait(1.2 * LEASE_MS); // this number of delayed jobs would enter a list
+  await wait(1.2 * LEASE_MS); // this many delayed messages would enter a delay list
   assert.equal(await tell("accept", jobs.slice(4)), "done");
   assert.equal(await tell("extend", [jobs[3]!], { leaseMs: 600_000 }), "done");
   await wait(3000);
@@ -232,9 +232,9 @@ Deno.test("A late acknowledgement counts while the job waits, and only then", as
   assert.equal(await tell("accept", [jobs[0]!]), "leaseLost");
   const forged = { ...jobs[1]!, receipt: jobs[1]!.receipt.replace(/\w+$/, "x".repeat(16)) };
   assert.equal(await tell("accept", [forged]), "leaseLost");
-  const { taken, waiting } = await report();
-  assert.deepEqual({ taken, waiting }, { taken: 1, waiting: 2 });
-  // After a seek the job is to be done again.
+  const { acquired, waiting } = await report();
+  assert.deepEqual({ acquired, waiting }, { acquired: 1, waiting: 2 });
+  // After a seek, the message must be processed again.
   await call(({ queues }) => queues.reset({ ...QUEUE, partition: 0 }, 0));
   const replayed = (await takeJobs(3)).jobs;
   assert.deepEqual(replayed.map(({ offset }) => offset), [0, 1, 2]);
@@ -253,7 +253,7 @@ Deno.test("A share consumer's late accept counts", async () => {
   finish();
 });
 
-Deno.test("A repeated acknowledgement gets the first result, and an accept also at the next leader", async () => {
+Deno.test("A duplicate acknowledgement gets the original result, and a duplicate accept even after a failover", async () => {
   const cluster = await withJobs("repeated", { count: 4, nodes: 3 });
   const { configure, finish, leader, report, takeJobs, tell, wait } = cluster;
   await configure("share.record.lock.duration.ms", "600000");
@@ -272,7 +272,7 @@ Deno.test("A repeated acknowledgement gets the first result, and an accept also 
   finish();
 });
 
-Deno.test("An accept is not done if its job may be delivered again", async () => {
+Deno.test("An accept is not confirmed if its message may be delivered again", async () => {
   const cluster = await withJobs("not finished", { count: 3, nodes: 3 });
   const { configure, finish, leader, say, take, wait } = cluster;
   await configure("share.record.lock.duration.ms", "600000");
@@ -289,7 +289,7 @@ Deno.test("An accept is not done if its job may be delivered again", async () =>
   finish();
 });
 
-Deno.test("A repeated accept counts while the queue has a list of delayed jobs", async () => {
+Deno.test("A duplicate accept counts while the queue has a delay list", async () => {
   const { delay, finish, put, say, take, wait } = await setUp("repeated with a list", "", {
     maxSegmentEntries: 10_000,
   });
@@ -301,12 +301,12 @@ Deno.test("A repeated accept counts while the queue has a list of delayed jobs",
   finish();
 });
 
-Deno.test("A take that has jobs doesn't wait for a frozen leader, whose late jobs keep their attempts", async () => {
+Deno.test("A take request with messages does not wait for a paused leader, whose late messages lose no attempt", async () => {
   const cluster = await withJobs("frozen", { attempts: 1, count: 1, nodes: 3, partitions: 3 });
   const { add, clock, finish, machines, report, takeJobs, tell, wait } = cluster;
   await tell("accept", (await takeJobs()).jobs);
   let leftOut = 0;
-  // Each take begins at another node.
+  // Each take request starts at a different node.
   for (let round = 0; round < 3; round++) {
     for (const partition of [0, 1, 2]) await add(partition, 1);
     machines[2]!.pause();
@@ -324,7 +324,7 @@ Deno.test("A take that has jobs doesn't wait for a frozen leader, whose late job
   finish();
 });
 
-Deno.test("A request has a bounded number of repeated acknowledgements", async () => {
+Deno.test("The number of duplicate acknowledgements in a request is bounded", async () => {
   const { finish, join } = await withJobs("many repeated", { count: 2500 });
   const member = await join();
   for (let done = 0; done < 2500;) {
@@ -339,8 +339,8 @@ Deno.test("A request has a bounded number of repeated acknowledgements", async (
 });
 
 for (const frozenMs of [3000, 8000]) {
-  Deno.test(`A take whose reply is lost between two nodes costs no attempt (${frozenMs} ms)`, async () => {
-    // With one replica the frozen node stays the leader.
+  Deno.test(`A take request whose response is lost between nodes costs no delivery attempt (${frozenMs} ms)`, async () => {
+    // With one replica, the paused node remains the leader.
     const cluster = await setUp("lost reply", "", { replicationFactor: 1 });
     const { clock, configure, finish, leader, machines, put, report, say, take, wait } = cluster;
     await configure("share.delivery.count.limit", "1");
@@ -356,8 +356,8 @@ for (const frozenMs of [3000, 8000]) {
     clock.after(frozenMs, () => frozen.resume());
     delivered.push(...await takeOne());
     await wait(8000);
-    const { dead, taken, waiting } = await report();
-    assert.deepEqual([dead, taken, waiting], [0, 1 + delivered.length, 2 - delivered.length]);
+    const { dead, acquired, waiting } = await report();
+    assert.deepEqual([dead, acquired, waiting], [0, 1 + delivered.length, 2 - delivered.length]);
     assert.ok(await say("a", "accept", 0));
     finish();
   });

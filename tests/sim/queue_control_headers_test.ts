@@ -1,5 +1,5 @@
 /**
- * What decides when a queue delivers a job: its headers, and the nodes' clocks.
+ * Tests how control headers and node clocks determine when a queue delivers a message.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { QUEUE, setUp } from "./queues/directed.ts";
 const HOUR_MS = 3_600_000;
 const INVALID = { headers: { [DELIVER_AFTER]: "tomorrow" } };
 
-Deno.test("HTTP refuses an invalid deliver-after, and stores nothing of the request", async () => {
+Deno.test("HTTP rejects an invalid deliver-after header, and stores nothing from the request", async () => {
   const cluster = await setUp("invalid over HTTP", "", { nodes: 1 });
   const bad = { value: "bad", headers: [{ name: DELIVER_AFTER, value: "86400000" }] };
   const messages = [{ value: "good" }, bad];
@@ -30,7 +30,7 @@ Deno.test("HTTP refuses an invalid deliver-after, and stores nothing of the requ
   cluster.finish();
 });
 
-Deno.test("A produced job with an invalid deliver-after is a dead letter, and can be redriven", async () => {
+Deno.test("A produced message with an invalid deliver-after header is dead-lettered, and can be redriven", async () => {
   const { call, finish, produce, report, take, wait } = await setUp("invalid", "", { nodes: 1 });
   await produce(INVALID);
   await produce({});
@@ -47,7 +47,7 @@ Deno.test("A produced job with an invalid deliver-after is a dead letter, and ca
   finish();
 });
 
-Deno.test("A queue without dead letters holds a job with an invalid deliver-after", async () => {
+Deno.test("A queue without a dead-letter topic holds a message with an invalid deliver-after header", async () => {
   const { call, configure, finish, leader, produce, report, say, take, wait } = await setUp("held");
   await configure("errors.deadletterqueue.topic.name", "");
   await produce(INVALID);
@@ -63,7 +63,7 @@ Deno.test("A queue without dead letters holds a job with an invalid deliver-afte
   finish();
 });
 
-Deno.test("A client's __dlq.queue header hides no job", async () => {
+Deno.test("A client's __dlq.queue header does not hide a message from any queue", async () => {
   const { finish, produce, take } = await setUp("passed on", "", { nodes: 1 });
   await produce({ headers: { [TARGET_QUEUE_HEADER]: "another" } });
   assert.deepEqual(await take("a"), [0]);
@@ -71,7 +71,7 @@ Deno.test("A client's __dlq.queue header hides no job", async () => {
 });
 
 for (const slowMs of [HOUR_MS / 6, 400 * 24 * HOUR_MS]) {
-  Deno.test(`Jobs are on time after a clock that was ${slowMs} ms slow is corrected`, async () => {
+  Deno.test(`Delayed messages are on time after a clock that was ${slowMs} ms slow is corrected`, async () => {
     const { clock, delay, finish, report, take, wait } = await setUp("step", "", { nodes: 1 });
     assert.deepEqual(await take("a"), []);
     clock.jumpWall(slowMs);
@@ -85,7 +85,7 @@ for (const slowMs of [HOUR_MS / 6, 400 * 24 * HOUR_MS]) {
   });
 }
 
-Deno.test("A queue with delayed jobs reports that its leader's date is wrong", async () => {
+Deno.test("A queue with delayed messages reports clock skew on its leader", async () => {
   const { delay, finish, machines, report, take, wait } = await setUp("skew", "", { nodes: 2 });
   machines[1]!.kill();
   machines[1]!.dateErrorMs = -HOUR_MS;

@@ -7,7 +7,7 @@ import { QUEUE, setUp } from "./queues/directed.ts";
 
 type Cluster = Awaited<ReturnType<typeof setUp>>;
 
-/** Writes jobs in one transaction, and waits for its marker. */
+/** Commits messages in one transaction, and waits for its marker. */
 async function commit(cluster: Cluster, count: number): Promise<void> {
   const messages = Array.from({ length: count }, () => ({ topic: "t", value: "job" }));
   const request = { line: "POST /v1/transactions", body: { messages } };
@@ -34,7 +34,7 @@ async function withQueue(seed: string, settings = ""): Promise<Cluster> {
   return cluster;
 }
 
-Deno.test("waiting counts neither markers nor aborted messages", async () => {
+Deno.test("The waiting count excludes transaction markers and aborted messages", async () => {
   const cluster = await withQueue("markers");
   const { finish, report, say, take } = cluster;
   await commit(cluster, 1);
@@ -51,7 +51,7 @@ Deno.test("waiting counts neither markers nor aborted messages", async () => {
   finish();
 });
 
-Deno.test("lost counts only the jobs among deleted offsets, also without a report before", async () => {
+Deno.test("The lost count includes only deleted offsets that had messages, even without an earlier report", async () => {
   const cluster = await withQueue("lost markers");
   const { call, finish, report, wait } = cluster;
   await commit(cluster, 2);
@@ -63,7 +63,7 @@ Deno.test("lost counts only the jobs among deleted offsets, also without a repor
   finish();
 });
 
-Deno.test("The next leader doesn't count the marker of a finished job as lost", async () => {
+Deno.test("A new leader does not count the transaction marker of an acknowledged message as lost", async () => {
   const cluster = await withQueue("marker and leader");
   const { call, finish, leader, report, say, take, wait } = cluster;
   await commit(cluster, 1);
@@ -77,7 +77,7 @@ Deno.test("The next leader doesn't count the marker of a finished job as lost", 
   finish();
 });
 
-Deno.test("waiting doesn't count what compaction has removed", async () => {
+Deno.test("The waiting count excludes messages that compaction has removed", async () => {
   const { clock, finish, partition, put, report, take } = await withQueue(
     "compacted counts",
     "cleanup_policy=compact min_cleanable_dirty_ratio=0",

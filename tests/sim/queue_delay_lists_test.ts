@@ -1,6 +1,5 @@
 /**
- * The lists of delayed messages, in one situation each. In the simulation three delayed messages become a list, and two lists
- * are merged.
+ * Directed tests of delay lists. In the simulation, three delayed messages form a list, and two lists are merged.
  *
  * @module
  */
@@ -19,7 +18,7 @@ const LATER_MS = 40_000;
 
 type Cluster = Awaited<ReturnType<typeof setUp>>;
 
-/** Offsets 0 to 3 fill the first segment. Their list is in the second, which gets no message. */
+/** Offsets 0 to 3 fill the first segment. Their delay list is in the second segment, which gets no message. */
 async function listInEmptySegment({ clock, delay, take, wait }: Cluster): Promise<number> {
   const dueMs = Math.round(clock.wallMs()) + LATER_MS;
   await delay(LATER_MS, LATER_MS + 1, LATER_MS + 2, LATER_MS + 3);
@@ -29,7 +28,7 @@ async function listInEmptySegment({ clock, delay, take, wait }: Cluster): Promis
   return dueMs;
 }
 
-/** The next leader writes a record of the queues, and no message. */
+/** Changes the leader. The new leader writes a queue state record, but no message. */
 async function changeLeader(cluster: Cluster, how: "kill" | "stop"): Promise<void> {
   const { call, clock, leader, wait } = cluster, old = leader();
   old[how]();
@@ -42,7 +41,7 @@ async function changeLeader(cluster: Cluster, how: "kill" | "stop"): Promise<voi
   await call(({ queues }) => queues.reset({ ...other, partition: 0 }, 0));
 }
 
-Deno.test("A segment without messages stays while a list in it is in use, and no longer", async () => {
+Deno.test("A segment without messages is retained only while one of its delay lists is in use", async () => {
   const cluster = await setUp("quiet partition");
   const { finish, partition, report, say, take, wait } = cluster;
   await listInEmptySegment(cluster);
@@ -50,7 +49,7 @@ Deno.test("A segment without messages stays while a list in it is in use, and no
   assert.equal(partition().listsFrom, 2);
   assert.deepEqual([await take("a"), (await report()).delayed], [[], 4]);
   await wait(LATER_MS);
-  // A take that has some doesn't wait for the next part.
+  // A take request that has acquired some messages doesn't wait for the next chunk of the list.
   assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
   assert.ok(await say("a", "accept", 0, 4));
   await changeLeader(cluster, "stop");
@@ -58,7 +57,7 @@ Deno.test("A segment without messages stays while a list in it is in use, and no
   finish();
 });
 
-Deno.test("Compaction carries a list forward, and its jobs come once and on time", async () => {
+Deno.test("Compaction carries a delay list forward, and its messages are delivered once and on time", async () => {
   const cluster = await setUp(
     "lists compacted",
     "cleanup_policy=compact min_cleanable_dirty_ratio=0",
@@ -80,7 +79,7 @@ Deno.test("Compaction carries a list forward, and its jobs come once and on time
   finish();
 });
 
-Deno.test("A list doesn't postpone max.compaction.lag.ms in a quiet partition", async () => {
+Deno.test("A delay list does not postpone max.compaction.lag.ms in an idle partition", async () => {
   const cluster = await setUp("lists quiet", "cleanup_policy=compact max_compaction_lag_ms=1000");
   const { finish, partition, put, take, wait } = cluster;
   await listInEmptySegment(cluster);
@@ -94,7 +93,7 @@ Deno.test("A list doesn't postpone max.compaction.lag.ms in a quiet partition", 
   finish();
 });
 
-Deno.test("What is trimmed while it is in a list counts as lost, with its list or at its date", async () => {
+Deno.test("A message that is trimmed while in a delay list counts as lost, with its list or at its due time", async () => {
   const cluster = await setUp("lists trimmed");
   const { call, finish, partition, put, report, say, take, wait } = cluster;
   await listInEmptySegment(cluster);
@@ -114,13 +113,13 @@ Deno.test("What is trimmed while it is in a list counts as lost, with its list o
   finish();
 });
 
-Deno.test("A list that can't be read stops only lists, and one that is corrupt everywhere is lost", async () => {
+Deno.test("An unreadable delay list blocks only delay lists, and one that is corrupt on all replicas is lost", async () => {
   const cluster = await setUp("lists corrupt");
   const { clock, leader, machines, put, report, take, wait } = cluster;
   const dueMs = await listInEmptySegment(cluster);
   await changeLeader(cluster, "stop");
   await wait(5000);
-  // Only the part has the date with its offset, length and attempts.
+  // Only the list's chunk contains the due time followed by the offset, length and attempts.
   const entry = new ByteWriter();
   for (const number of [dueMs, 0, 1, 0]) writeVarint(entry, number);
   for (const machine of machines) {
@@ -140,14 +139,14 @@ Deno.test("A list that can't be read stops only lists, and one that is corrupt e
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("A list that a full disk has refused is written again, and no other one until there is room", async () => {
+Deno.test("A delay list that fails on a full disk is retried, and no other list is written until space is freed", async () => {
   const { call, delay, finish, machines: [machine], put, report, take, wait } = await setUp(
     "lists full",
     "",
     { nodes: 1 },
   );
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
-  // Their lists are longer than what the store's files have free. Each has one that is due soon.
+  // Their delay lists exceed the free space in the log store's files. Each has a message that is due soon.
   const count = 4 * WAITING_MAX;
   await delay(
     ...Array.from({ length: count }, (_, at) => at % 1000 === 0 ? LATER_MS : 10 * LATER_MS + at),
@@ -173,7 +172,7 @@ Deno.test("A list that a full disk has refused is written again, and no other on
   finish();
 });
 
-Deno.test("A report says when retention ends before a date, and when a date is impossible", async () => {
+Deno.test("The status report flags due times that are invalid or beyond the retention", async () => {
   const { ask, delay, finish, report, take } = await setUp("dates", "retention_ms=30000");
   await delay(LATER_MS);
   assert.deepEqual(await take("a"), []);

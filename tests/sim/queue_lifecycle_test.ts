@@ -1,5 +1,5 @@
 /**
- * How queues are created and deleted, and where they begin.
+ * Tests the creation, the deletion and the start offsets of queues.
  *
  * @module
  */
@@ -24,7 +24,7 @@ Deno.test("A deleted queue stays deleted for an HTTP worker, until PUT creates i
   assert.equal((await send(`DELETE ${PATH}`)).status, 204);
   for (const { json } of [await clock.settle(waiting), await send(`POST ${PATH}/take`)]) {
     assert.deepEqual([json.status, json.code], [404, "unknownQueue"]);
-    assert.match(json.detail, /queue q of t was deleted. To create the queue, PUT it/);
+    assert.match(json.detail, /queue q of t was deleted: create it with a PUT request/);
   }
   const snapshot = decodeSnapshot(encodeSnapshot(leader().node!.inspect().metadata));
   assert.ok(snapshot.queues.deleted.find("t", "q"));
@@ -63,7 +63,7 @@ Deno.test("A deleted queue stays deleted for a share group, unless Kafka's tools
   finish();
 });
 
-Deno.test("With auto.create.queues.enable=false a mistyped name creates no queue", async () => {
+Deno.test("With auto.create.queues.enable=false, a mistyped name creates no queue", async () => {
   const { call, finish, put, take } = await setUp("typo", "auto.create.queues.enable=false", {
     nodes: 1,
   });
@@ -71,13 +71,13 @@ Deno.test("With auto.create.queues.enable=false a mistyped name creates no queue
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
   await assert.rejects(
     take("a", 1, "qq"),
-    /t has no queue qq, and has auto.create.queues.enable=false/,
+    /queue qq of t does not exist, and auto.create.queues.enable=false/,
   );
   assert.deepEqual(await take("a"), [0]);
   finish();
 });
 
-Deno.test("A queue with start=latest skips nothing where the leader was down at its creation", async () => {
+Deno.test("A queue with start=latest skips no message if a leader was down at its creation", async () => {
   const { call, configure, finish, leader, produce, put, take, wait } = await setUp("late start");
   await configure("share.auto.offset.reset", "latest");
   await put(2);
@@ -93,11 +93,11 @@ Deno.test("A queue with start=latest skips nothing where the leader was down at 
   finish();
 });
 
-Deno.test("A queue with start=latest begins by timestamps where its leader hears late", async () => {
+Deno.test("A queue with start=latest starts by timestamp if a leader is notified late", async () => {
   const { clock, finish, leader, put, take, wait } = await setUp("slow start", "", { nodes: 1 });
   await put(2);
   await wait(100);
-  // The creating node dies before it tells the leader.
+  // The creating node dies before it notifies the leader.
   const { metadata } = leader().node!.inspect();
   const queue = { name: "q", topic: "t", owner: "", isShareGroup: false, partitions: 1 };
   metadata.queues.add({

@@ -1,5 +1,5 @@
 /**
- * What operators do with a queue over HTTP: purge, seek, and redrive of one dead letter.
+ * Tests the admin operations on a queue over HTTP: purge, seek, and redrive of a single dead letter.
  *
  * @module
  */
@@ -23,11 +23,11 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
   return {
     ...cluster,
     send,
-    letters: async (from = 0): Promise<DeadLetterPage> =>
+    deadLetters: async (from = 0): Promise<DeadLetterPage> =>
       (await send("GET", `/dead-letters?from=${from}`)).json,
     redriveMessages: (deadLetterOffset: number) =>
       send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
-    /** The first jobs of the topic become dead letters. */
+    /** Dead-letters the first messages of the topic. */
     kill: async (count: number) => {
       await put(count);
       assert.equal((await take("a", count)).length, count);
@@ -41,19 +41,19 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
   };
 }
 
-Deno.test("A purge drops waiting and delayed jobs for good, and leaves taken ones", async () => {
+Deno.test("A purge permanently drops waiting and delayed messages, but not acquired ones", async () => {
   const { delay, failOver, finish, put, report, say, send, take, wait } = await setUp("purge");
-  await delay(...upTo(600).map((index) => 30_000 + index)); // enough for a list
+  await delay(...upTo(600).map((index) => 30_000 + index)); // enough for a delay list
   await put(5);
   assert.deepEqual(await take("a", 2), [600, 601]);
   assert.ok(await say("a", "extend", 600, 602));
   assert.deepEqual((await send("POST", "/purge")).json, { purged: 603 });
   await failOver();
-  const { delayed, lost, taken, waiting } = await report();
-  assert.deepEqual({ delayed, lost, taken, waiting }, {
+  const { delayed, lost, acquired, waiting } = await report();
+  assert.deepEqual({ delayed, lost, acquired, waiting }, {
     delayed: 0,
     lost: 0,
-    taken: 2,
+    acquired: 2,
     waiting: 0,
   });
   assert.ok(await say("a", "accept", 600, 602));
@@ -63,7 +63,7 @@ Deno.test("A purge drops waiting and delayed jobs for good, and leaves taken one
   finish();
 });
 
-Deno.test("A seek replays or skips jobs, by offset, time and end, and outlives the leader", async () => {
+Deno.test("A seek to an offset, a timestamp or the end replays or skips messages, and survives a failover", async () => {
   const { clock, failOver, finish, put, say, send, take, wait } = await setUp("seek");
   const seek = async (body: object) => (await send("POST", "/seek", body)).json.changes;
   await put(3);
@@ -88,7 +88,7 @@ Deno.test("A seek replays or skips jobs, by offset, time and end, and outlives t
   finish();
 });
 
-Deno.test("A seek that can't be done says why, and moves nothing", async () => {
+Deno.test("An invalid seek reports the reason, and changes nothing", async () => {
   const { finish, put, send, take } = await setUp("bad seeks", "partitions=2", { nodes: 1 });
   assert.equal((await send("POST", "/seek", { to: "latest" })).json.code, "unknownQueue");
   await put(2);
@@ -107,8 +107,8 @@ Deno.test("A seek that can't be done says why, and moves nothing", async () => {
   finish();
 });
 
-Deno.test("A purge and a seek keep the jobs whose dead letters aren't written yet", async () => {
-  const { ask, finish, kill, report, send, wait } = await setUp("dying", "", { nodes: 1 });
+Deno.test("A purge and a seek keep the messages whose dead letters are not written yet", async () => {
+  const { ask, finish, kill, report, send, wait } = await setUp("archiving", "", { nodes: 1 });
   assert.equal(await ask("REGISTER dlq.t.q"), "OK");
   await kill(1);
   await send("POST", "/purge");
@@ -119,12 +119,14 @@ Deno.test("A purge and a seek keep the jobs whose dead letters aren't written ye
   finish();
 });
 
-Deno.test("One dead letter is redriven once, also after a failover and by a later redrive", async () => {
-  const { failOver, finish, kill, letters, report, say, send, redriveMessages, take } = await setUp(
-    "one",
-  );
+Deno.test("A single dead letter is redriven once, even after a failover or a later redrive", async () => {
+  const { failOver, finish, kill, deadLetters, report, say, send, redriveMessages, take } =
+    await setUp(
+      "one",
+    );
   await kill(3);
-  const { letters: [, { time: _, ...second } = { time: null }], next, topic } = await letters();
+  const { deadLetters: [, { time: _, ...second } = { time: null }], next, topic } =
+    await deadLetters();
   assert.deepEqual([topic, next], ["dlq.t.q", null]);
   const job = {
     partition: 0,
@@ -141,23 +143,30 @@ Deno.test("One dead letter is redriven once, also after a failover and by a late
   for (const offset of [1, 3]) {
     assert.equal((await redriveMessages(offset)).json?.code, "unknownDeadLetter");
   }
-  assert.deepEqual((await letters()).letters.map(({ offset }) => offset), [0, 2]);
+  assert.deepEqual((await deadLetters()).deadLetters.map(({ offset }) => offset), [0, 2]);
   assert.equal((await report()).deadLetters, 2);
-  assert.deepEqual((await send("POST", "/redrive")).json, { sent: 2, deleted: 0, left: 0 });
+  assert.deepEqual((await send("POST", "/redrive")).json, {
+    redriven: 2,
+    deleted: 0,
+    remaining: 0,
+  });
   assert.deepEqual(await take("c"), [0, 2]);
   finish();
 });
 
-Deno.test("Redriving letters one by one keeps a bounded state, and ends with none", async () => {
+Deno.test("Redriving dead letters one by one uses bounded state, and leaves none behind", async () => {
   const count = REDRIVEN_MAX + 2, shape = { nodes: 1, maxSegmentEntries: 1000 };
-  const { finish, kill, letters, report, redriveMessages, take } = await setUp(
+  const { finish, kill, deadLetters, report, redriveMessages, take } = await setUp(
     "bounded",
     "",
     shape,
   );
   await kill(count);
-  const page = await letters();
-  assert.equal((await letters(page.next!)).letters[0]!.deadLetterOffset, page.letters.length);
+  const page = await deadLetters();
+  assert.equal(
+    (await deadLetters(page.next!)).deadLetters[0]!.deadLetterOffset,
+    page.deadLetters.length,
+  );
   for (const offset of upTo(count - 1, 1)) {
     assert.equal((await redriveMessages(offset)).status, 204);
   }
@@ -168,7 +177,7 @@ Deno.test("Redriving letters one by one keeps a bounded state, and ends with non
   finish();
 });
 
-Deno.test("One dead letter whose message was deleted needs the right to write, and is for its queue only", async () => {
+Deno.test("Redriving a dead letter whose message was deleted needs a write ACL, and affects only its queue", async () => {
   const { call, finish, kill, redriveMessages, take } = await setUp("copy", "", { nodes: 1 });
   await kill(2);
   await call((broker) => broker.deleteRecords("t", 2));
@@ -179,7 +188,7 @@ Deno.test("One dead letter whose message was deleted needs the right to write, a
   finish();
 });
 
-Deno.test("A letter in a new dead-letter topic is pending, also at the offset of one that was redriven", async () => {
+Deno.test("A dead letter in a new dead-letter topic is pending, even at the offset of a redriven one", async () => {
   const cluster = await setUp("new topic", "", { nodes: 1 });
   const { call, finish, kill, put, say, send, redriveMessages, take, wait } = cluster;
   await kill(3);
@@ -189,7 +198,7 @@ Deno.test("A letter in a new dead-letter topic is pending, also at the offset of
   assert.deepEqual((await take("b")).sort(), [1, 3]);
   for (const offset of [1, 3]) assert.ok(await say("b", "reject", offset));
   await wait(5000);
-  assert.equal((await send("POST", "/redrive")).json.sent, 2);
+  assert.equal((await send("POST", "/redrive")).json.redriven, 2);
   assert.deepEqual(await take("c"), [1, 3]);
   finish();
 });

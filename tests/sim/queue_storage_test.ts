@@ -1,5 +1,5 @@
 /**
- * What queues store: how much, for how long, and at whose cost.
+ * Tests how much state queues store, how long it is retained, and whose quota it counts toward.
  *
  * @module
  */
@@ -23,7 +23,7 @@ const HOUR_MS = 3_600_000;
 const range = (end: number, first = 0) =>
   Array.from({ length: end - first }, (_, at) => first + at);
 
-Deno.test("An acknowledgement stores its change, and the next leader replays the changes", async () => {
+Deno.test("An acknowledgement stores a delta, and the next leader replays the changes", async () => {
   const cluster = await setUp("changes", "", LONG_SEGMENTS);
   const { delay, finish, leader, say, take, wait } = cluster;
   await delay(...Array(300).fill(0));
@@ -31,17 +31,17 @@ Deno.test("An acknowledgement stores its change, and the next leader replays the
   for (const offset of range(300)) assert.ok(await say("a", "extend", offset));
   const before = storedBytesOf(cluster);
   for (const offset of range(100)) assert.ok(await say("a", "accept", 2 * offset));
-  // The whole state has 4 kB.
+  // The full state is 4 kB.
   assert.ok(storedBytesOf(cluster) - before < 100 * 150);
   leader().kill();
   await wait(5000);
   assert.deepEqual(await take("b").catch(String), []);
   assert.ok(await say("a", "accept", 199));
-  assert.equal((await cluster.report()).taken, 199);
+  assert.equal((await cluster.report()).acquired, 199);
   finish();
 });
 
-Deno.test("A new segment begins with a snapshot, not with changes", async () => {
+Deno.test("A new segment starts with a snapshot, not with a delta", async () => {
   const cluster = await setUp("broken chain", "", { nodes: 1 });
   const { delay, finish, machines: [machine], put, report, say, take, wait } = cluster;
   await delay(...Array(100).fill(0));
@@ -53,11 +53,11 @@ Deno.test("A new segment begins with a snapshot, not with changes", async () => 
   machine!.kill();
   machine!.start();
   await wait(3000);
-  assert.deepEqual([await take("b"), (await report()).taken], [range(104, 100), 94]);
+  assert.deepEqual([await take("b"), (await report()).acquired], [range(104, 100), 94]);
   finish();
 });
 
-Deno.test("After a record that a full disk has refused, the next one is a snapshot", async () => {
+Deno.test("After a state record fails on a full disk, the next one is a snapshot", async () => {
   const cluster = await setUp("refused record", "", { nodes: 1, maxSegmentBytes: 8 * MIB });
   const { call, delay, finish, machines: [machine], report, take, wait } = cluster;
   await delay(...Array(2000).fill(0));
@@ -75,11 +75,11 @@ Deno.test("After a record that a full disk has refused, the next one is a snapsh
   machine!.kill();
   machine!.start();
   await wait(3000);
-  assert.equal((await report()).taken, 1999);
+  assert.equal((await report()).acquired, 1999);
   finish();
 });
 
-Deno.test("A reader with a quota makes queues store at most twice that, and others aren't slowed", async () => {
+Deno.test("A consumer makes queues store at most twice its quota, and does not slow other users", async () => {
   const RATE = 100_000, SECONDS = 4;
   const cluster = await setUp("quota", "", {
     ...LONG_SEGMENTS,
@@ -104,17 +104,17 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
   // Without a quota the attack would store gigabytes.
   const isOver = () =>
     clock.nowMs() >= startMs + 1000 * SECONDS || storedBytesOf(cluster) > before + 30 * RATE;
-  /** HTTP workers extend leases one by one. Members of share groups release jobs, which become lists. */
+  /** HTTP workers renew leases one by one. Share group members release messages, which enter delay lists. */
   const attack = async ({ queues }: Broker, queue: string, isPortable: boolean) => {
     const worker = { holder: "0123456789abcdef", worker: "w".repeat(100), isPortable };
     const wanted = { ...worker, count: 1000, leaseMs: HOUR_MS, bytesMax: () => 1e6, waitMs: 0 };
     const topics = [{ topic: "t", partitions: null }];
     await queues.create({ queue, topic: "t" }, { isShareGroup: false });
     while (!isOver()) {
-      const taken = await queues.take({ ...wanted, queue, topics, signals: [] });
+      const acquired = await queues.take({ ...wanted, queue, topics, signals: [] });
       const offsets = isPortable
         ? range(1000)
-        : taken.flatMap(({ spans }) => spans).flatMap(({ end, first }) => range(end, first));
+        : acquired.flatMap(({ spans }) => spans).flatMap(({ end, first }) => range(end, first));
       const said = offsets.map((first): Acknowledgement => ({
         holder: worker.holder,
         action: isPortable ? "extend" : "release",
@@ -143,7 +143,7 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
   assert.ok(clock.nowMs() - otherMs < 500);
   await clock.settle(attacks, { maxMs: STEP_MS_MAX });
   const storedBytes = storedBytesOf(cluster) - before;
-  // An idle user has one second in hand, and acknowledgements may overdraw.
+  // An idle user has a burst allowance of one second, and acknowledgements may exceed it.
   const allowedBytes = RATE * (clock.nowMs() - startMs + 1000 + OVERDRAFT_MS) / 1000;
   assert.ok(calls > 6 && storedBytes > RATE, `${calls} calls stored ${storedBytes} bytes`);
   assert.ok(storedBytes < 2 * allowedBytes, `${storedBytes} bytes for a quota of ${allowedBytes}`);
@@ -151,7 +151,7 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
 });
 
 for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]) {
-  Deno.test(`Old records of queues leave sealed segments, and all messages stay: ${settings}`, async () => {
+  Deno.test(`Old queue state records are removed from sealed segments, and all messages are retained: ${settings}`, async () => {
     const cluster = await setUp(`old records ${settings}`, settings, { maxSegmentBytes: 1e6 });
     const { clock, delay, finish, leader, partition, put, report, say, take } = cluster;
     await delay(20_000, 20_001, 20_002);
@@ -176,7 +176,7 @@ for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]
   });
 }
 
-Deno.test("Old records of queues leave a partition that gets no messages, though it has a list", async () => {
+Deno.test("Old queue state records are removed from an idle partition, even if it has a delay list", async () => {
   const cluster = await setUp("no messages", "", { maxSegmentBytes: 2 * STATE_BYTES_RETAINED });
   const { clock, delay, finish, partition, put, take, wait } = cluster;
   await delay(20_000, 20_001, 20_002);
@@ -192,7 +192,7 @@ Deno.test("Old records of queues leave a partition that gets no messages, though
   finish();
 });
 
-Deno.test("Removing old records of queues brings no aborted message back", async () => {
+Deno.test("Removing old queue state records exposes no aborted message", async () => {
   const cluster = await setUp("aborted", "retention_ms=100000000", { maxSegmentBytes: 1e6 });
   const { clock, finish, partition, put, take } = cluster;
   await put(1);
@@ -209,7 +209,7 @@ Deno.test("Removing old records of queues brings no aborted message back", async
   finish();
 });
 
-Deno.test("A queue stores nothing in a partition without messages, and gets the first one", async () => {
+Deno.test("A queue stores nothing in an empty partition, and delivers its first message", async () => {
   const cluster = await setUp("empty");
   const { call, clock, finish, leader, put, report, wait } = cluster;
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
@@ -236,7 +236,7 @@ Deno.test("A queue stores nothing in a partition without messages, and gets the 
   finish();
 });
 
-Deno.test("A queue whose record names a compacted list repeats jobs, and loses none", async () => {
+Deno.test("A queue whose state refers to a compacted delay list redelivers messages, and loses none", async () => {
   const cluster = await setUp("list gone", "", { nodes: 1, maxSegmentBytes: 1e6 });
   const { clock, delay, finish, leader, partition, put, report, take, wait } = cluster;
   await delay(20_000, 20_001, 20_002);
@@ -248,7 +248,7 @@ Deno.test("A queue whose record names a compacted list repeats jobs, and loses n
   await bloat(cluster, 3);
   await put(4);
   await clock.runUntil(() => partition().segments[1]!.generation > 0, { maxMs: STEP_MS_MAX });
-  // A restore can end a partition before the record that has carried the list forward.
+  // A restore can truncate a partition before the record that carried the delay list forward.
   await clock.settle(records().append(old, { parts: [], listsFrom: 2 }));
   const machine = leader();
   machine.kill();
@@ -258,7 +258,7 @@ Deno.test("A queue whose record names a compacted list repeats jobs, and loses n
   finish();
 });
 
-Deno.test("A user's unfinished jobs take only its share of the node's memory, and its queues go on", async () => {
+Deno.test("A user's pending messages stay within its memory share, and its queues make progress", async () => {
   const cluster = await setUp("memory", "", { ...LONG_SEGMENTS, nodes: 1, memoryBytes: 256 * MIB });
   const { call, delay, finish, say, take, wait } = cluster;
   await delay(...Array(2000).fill(0));
@@ -277,7 +277,7 @@ Deno.test("A user's unfinished jobs take only its share of the node's memory, an
     `${counts}`,
   );
   assert.deepEqual([counts[0], counts.at(-1), await takeAs("bob", "bob")], [2000, 1, 2000]);
-  // At the bound a queue works on one job after the other, and a delayed one doesn't stop it.
+  // At the limit, a queue delivers one message at a time, and a delayed message doesn't block it.
   assert.equal(await takeAs("eve", "q"), 1);
   assert.match((await cluster.report()).problem!, /memory limit for pending messages/);
   assert.ok(await say("a", "accept", 0));

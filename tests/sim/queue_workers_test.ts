@@ -4,7 +4,7 @@ import { numberOf, PATH, workerCluster } from "./queues/workers.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const NO_JOBS = { accepted: 0, released: 0, rejected: 0, returned: 0, lost: 0, unconfirmed: 0 };
-const EMPTY = { waiting: 0, taken: 0, retried: 0, dead: 0 };
+const EMPTY = { waiting: 0, acquired: 0, retried: 0, dead: 0 };
 
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 const sorted = (numbers: readonly number[]) => numbers.toSorted((a, b) => a - b);
@@ -14,7 +14,7 @@ const strict = {
   },
 };
 
-/** Ten workers are stopped and started under load, in each of the three ways. */
+/** Stops and restarts ten workers under load, with each of the three ways to stop. */
 async function deploy(times: number, attempts: number): Promise<WorkerReport> {
   const cluster = await workerCluster("deployments", {
     partitions: 2,
@@ -42,7 +42,7 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
       mustBreak = true;
       if (way % 3 === 0) await client.close();
       else {
-        // A loop without a job never comes to its break.
+        // An idle loop never reaches its `break`.
         if (way % 6 === 2) await Promise.race([working, pause(20)]);
         stopping.abort();
         await working;
@@ -74,15 +74,15 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
   return total;
 }
 
-Deno.test("A hundred deployments of ten workers with attempts=1 do each job once", async () => {
+Deno.test("A hundred deployments of ten workers with attempts=1 process each job once", async () => {
   assert.ok((await deploy(100, 1)).returned > 0, "some stops meet a take in flight");
 });
 
-Deno.test("Deployments of workers that prefetch cost no attempt", async () => {
+Deno.test("Deployments of prefetching workers cost no delivery attempt", async () => {
   assert.ok((await deploy(5, 5)).returned > 0, "some stops meet prefetched jobs");
 });
 
-Deno.test("client.close() waits for handlers, which keep their leases and the client", async () => {
+Deno.test("client.close() waits for handlers, which keep their leases and can still use the client", async () => {
   const { finish, numbers, pause, put, run, startProcess, until } = await workerCluster("close", {
     settings: { "share.record.lock.duration.ms": 1000 },
   });
@@ -108,12 +108,15 @@ Deno.test("A handler that awaits client.close() is reported, and its result coun
   const { client } = await run(startProcess()), errors: Error[] = [];
   const queue = client.queue("mails", "senders", { drainMs: 500, onError: (e) => errors.push(e) });
   assert.deepEqual(await run(queue.each(() => client.close())), { ...NO_JOBS, accepted: 1 });
-  assert.match(errors.join(), /^JobError: close\(\) has waited 500 ms for job mails\/0@0/);
+  assert.match(
+    errors.join(),
+    /^JobError: close\(\) timed out after 500 ms waiting for job mails\/0@0/,
+  );
   assert.deepEqual(await numbers(), EMPTY);
   finish();
 });
 
-Deno.test("The loop takes and accepts fast jobs in batches, over kept connections", async () => {
+Deno.test("The worker loop acquires and accepts fast jobs in batches, over persistent connections", async () => {
   const { finish, numbers, put, run, startProcess } = await workerCluster("batches");
   await run(put(3000));
   const { client, traffic } = await run(startProcess());
@@ -129,7 +132,7 @@ Deno.test("The loop takes and accepts fast jobs in batches, over kept connection
   finish();
 });
 
-Deno.test("A slow worker prefetches nothing, and one that becomes slow gives its jobs back", async () => {
+Deno.test("A slow worker prefetches nothing, and a worker that slows down returns its prefetched jobs", async () => {
   const { finish, numbers, pause, put, run, startProcess, until } = await workerCluster("slow");
   await run(put(1000));
   const { client, traffic } = await run(startProcess());
@@ -138,9 +141,9 @@ Deno.test("A slow worker prefetches nothing, and one that becomes slow gives its
     (latest = numberOf(job)) >= 300 && pause(5000)
   );
   await until(() => latest === 300);
-  assert.ok((await numbers()).taken > 100);
+  assert.ok((await numbers()).acquired > 100);
   await run(pause(1500));
-  assert.deepEqual(await numbers(), { ...EMPTY, waiting: 699, taken: 1 });
+  assert.deepEqual(await numbers(), { ...EMPTY, waiting: 699, acquired: 1 });
   traffic.requests.length = 0;
   await until(() => latest === 304);
   const takes = traffic.requests.filter((request) => request.startsWith("take"));
@@ -150,7 +153,7 @@ Deno.test("A slow worker prefetches nothing, and one that becomes slow gives its
 });
 
 for (const [attempts, concurrency] of [[1, 1], [2, 1], [2, 10], [5, 10]] as const) {
-  Deno.test(`A job that crashes its worker dies alone: ${attempts} attempts, ${concurrency} handlers`, async () => {
+  Deno.test(`A job that crashes its worker is the only one dead-lettered: ${attempts} attempts, ${concurrency} handlers`, async () => {
     const { finish, numbers, pause, put, run, startProcess } = await workerCluster("crashes", {
       settings: { "share.delivery.count.limit": attempts, "share.record.lock.duration.ms": 2000 },
     });
@@ -166,8 +169,8 @@ for (const [attempts, concurrency] of [[1, 1], [2, 1], [2, 10], [5, 10]] as cons
       await run(pause(5000));
     }
     assert.deepEqual(sorted([...done]), range(100).filter((number) => number !== 40));
-    const { dead, taken, waiting } = await numbers();
-    assert.deepEqual({ dead, taken, waiting }, { dead: 1, taken: 0, waiting: 0 });
+    const { dead, acquired, waiting } = await numbers();
+    assert.deepEqual({ dead, acquired, waiting }, { dead: 1, acquired: 0, waiting: 0 });
     finish();
   });
 }
@@ -178,7 +181,7 @@ for (
     ["a job that crashes it while the last attempt is slow", [2], 3, 25_000],
   ] as [string, number[], number, number][]
 ) {
-  Deno.test(`A worker keeps a last attempt apart from ${what}`, async () => {
+  Deno.test(`A worker isolates a last attempt from ${what}`, async () => {
     const { finish, numbers, pause, put, run, startProcess, until } = await workerCluster(
       "crashes",
       { settings: { "share.record.lock.duration.ms": 2000 } },
@@ -198,8 +201,8 @@ for (
       pause(5 * workMs + 10_000).then(() => isOver = true);
       await until(() => hasCrashed || isOver);
       await run(pause(3000));
-      const { taken, waiting } = await numbers();
-      isLeft = taken + waiting > 0;
+      const { acquired, waiting } = await numbers();
+      isLeft = acquired + waiting > 0;
     }
     assert.deepEqual(sorted([...done]), range(count).filter((job) => !poisons.includes(job)));
     assert.equal((await numbers()).dead, poisons.length);
@@ -208,7 +211,7 @@ for (
 }
 
 for (const isFirst of [true, false]) {
-  Deno.test(`A new job that crashes its worker after a minute kills no last attempt ${isFirst ? "after" : "before"} it`, async () => {
+  Deno.test(`A new job that crashes its worker after a minute does not fail a last attempt ${isFirst ? "after" : "before"} it`, async () => {
     const cluster = await workerCluster("late crash", {
       settings: {
         "share.delivery.count.limit": 2,
@@ -229,14 +232,14 @@ for (const isFirst of [true, false]) {
     };
     await work();
     await run(pause(1000).then(() => put(1)));
-    // Until the crash, and the end of its leases.
+    // Waits for the crash, and for the worker's leases to expire.
     await run(pause(isFirst ? 100_000 : 190_000));
     assert.equal((await numbers()).dead, 0);
     finish();
   });
 }
 
-Deno.test("A delay with a fraction doesn't stop the worker", async () => {
+Deno.test("A fractional delay does not stop the worker", async () => {
   const { finish, put, run, startProcess } = await workerCluster("jitter");
   await run(put(1));
   const { client } = await run(startProcess()), stopping = new AbortController();
@@ -248,7 +251,7 @@ Deno.test("A delay with a fraction doesn't stop the worker", async () => {
   finish();
 });
 
-Deno.test("A crash in the next job doesn't kill a finished job whose result is lost", async () => {
+Deno.test("A crash in the next job does not dead-letter a completed job whose result was lost", async () => {
   const { finish, numbers, pause, put, run, startProcess } = await workerCluster("result", {
     settings: { "share.delivery.count.limit": 1, "share.record.lock.duration.ms": 2000 },
   });
@@ -292,7 +295,7 @@ for (const fault of ["freezes", "vanishes"]) {
   });
 }
 
-/** The worker is cut off during its only job, until its lease has ended. Then `meanwhile` runs. */
+/** Isolates the worker during its only job until its lease expires. Then runs `meanwhile`. */
 async function finishLate(meanwhile: "nothing" | "take" | "stay cut off") {
   const cluster = await workerCluster("late", {
     settings: { "share.record.lock.duration.ms": 1000 },
@@ -315,7 +318,7 @@ async function finishLate(meanwhile: "nothing" | "take" | "stay cut off") {
   return { report, errors: errors.map(({ jobs, outcome }) => `${outcome} ${jobs[0]!.offset}`) };
 }
 
-Deno.test("A late result counts, or the worker reports that it doesn't", async () => {
+Deno.test("A late result either counts or is reported as lost", async () => {
   assert.deepEqual(await finishLate("nothing"), {
     report: { ...NO_JOBS, accepted: 1 },
     errors: [],
@@ -330,7 +333,7 @@ Deno.test("A late result counts, or the worker reports that it doesn't", async (
   });
 });
 
-Deno.test("A worker reports failed handlers, and stops gracefully if a node refuses a result", async () => {
+Deno.test("A worker reports failed handlers, and stops gracefully if a node rejects a result", async () => {
   const { finish, numbers, pause, put, run, startProcess } = await workerCluster("refused");
   await run(put(4));
   const { client } = await run(startProcess()), outcomes: string[] = [];
@@ -352,14 +355,14 @@ Deno.test("A worker reports failed handlers, and stops gracefully if a node refu
     rejected: 1,
     unconfirmed: 1,
   });
-  assert.deepEqual(await numbers(), { waiting: 1, taken: 1, retried: 1, dead: 1 });
-  await assert.rejects(queue.each(() => {}, { concurrency: 0 }), /concurrency is 0/);
+  assert.deepEqual(await numbers(), { waiting: 1, acquired: 1, retried: 1, dead: 1 });
+  await assert.rejects(queue.each(() => {}, { concurrency: 0 }), /Invalid concurrency 0/);
   finish();
 });
 
-Deno.test("client.transaction() copies binary messages that are nearly as long as a frame", async () => {
+Deno.test("client.transaction() copies binary messages that are nearly as large as a frame", async () => {
   const { admin, finish, run } = await workerCluster("long", { partitions: 1 });
-  // The simulated nodes take frames of 1 MiB.
+  // The simulated nodes accept frames of up to 1 MiB.
   const values = [new Uint8Array(900_000).fill(255), "\0".repeat(900_000)];
   for (const value of values) await run(admin.transaction((each) => each.put("mails", value)));
   const read = () =>

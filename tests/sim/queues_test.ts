@@ -15,7 +15,7 @@ import { SeededRandom } from "./world/mod.ts";
 const MIB = 1024 * 1024;
 const DECODER = new TextDecoder();
 
-Deno.test("A lease goes on through rollovers and a graceful stop, and an extended one through a kill", async () => {
+Deno.test("A lease survives rollovers and a graceful shutdown, and a renewed lease survives a kill", async () => {
   const { clock, finish, leader, put, say, take, wait } = await setUp("long jobs");
   await put(1);
   assert.deepEqual(await take("slow"), [0]);
@@ -45,7 +45,7 @@ Deno.test("A lease goes on through rollovers and a graceful stop, and an extende
   finish();
 });
 
-Deno.test("An acknowledgement is not confirmed while no majority has its record", async () => {
+Deno.test("An acknowledgement is not confirmed until a majority has its record", async () => {
   const { leader, machines, put, say, take } = await setUp("no majority");
   await put(1);
   assert.deepEqual(await take("a"), [0]);
@@ -55,7 +55,7 @@ Deno.test("An acknowledgement is not confirmed while no majority has its record"
   alone.kill();
 });
 
-Deno.test("A leader that is cut off gives out nothing once its lease is over", async () => {
+Deno.test("An isolated leader delivers nothing after its leader lease expires", async () => {
   const { leader, machines, put, take, wait } = await setUp("cut off");
   await put(2);
   assert.deepEqual(await take("a", 1), [0]);
@@ -66,7 +66,7 @@ Deno.test("A leader that is cut off gives out nothing once its lease is over", a
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("A node that leads a partition again forgets what it knew of its queues", async () => {
+Deno.test("A node that leads a partition again discards its stale queue state", async () => {
   const { finish, leader, put, say, take, wait } = await setUp("leads again");
   await put(2);
   assert.deepEqual(await take("a", 1), [0]);
@@ -87,19 +87,19 @@ Deno.test("A node that leads a partition again forgets what it knew of its queue
   finish();
 });
 
-Deno.test("A queue that begins at the end keeps that place, though its leader dies before any work", async () => {
+Deno.test("A queue that starts at the end keeps its start offset if its leader dies before any delivery", async () => {
   const { configure, finish, leader, produce, put, take, wait } = await setUp("from the end");
   await put(2);
   await configure("share.auto.offset.reset", "latest");
   assert.deepEqual(await take("a"), []);
-  await produce({ timestampMs: 1 }); // without the record, the next leader would go by this
+  await produce({ timestampMs: 1 }); // without the state record, the next leader would use this timestamp
   leader().kill();
   await wait(3000);
   assert.deepEqual(await take("a"), [2]);
   finish();
 });
 
-Deno.test("A queue whose last record is lost everywhere skips nothing", async () => {
+Deno.test("A queue whose last state record is lost on all replicas skips no message", async () => {
   const { configure, leader, machines, put, say, take, wait } = await setUp("lost record");
   const holder = "a holder that only the record names";
   await configure("share.auto.offset.reset", "latest");
@@ -122,7 +122,7 @@ Deno.test("A queue whose last record is lost everywhere skips nothing", async ()
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("A queue is forgotten with its topic or by a command, and the next one begins anew", async () => {
+Deno.test("A queue is deleted with its topic or by a command, and a recreated queue has no old state", async () => {
   const { ask, call, finish, put, say, take } = await setUp("deletions");
   await put(2);
   assert.deepEqual(await take("a"), [0, 1]);
@@ -140,7 +140,7 @@ Deno.test("A queue is forgotten with its topic or by a command, and the next one
   finish();
 });
 
-Deno.test("Compaction replaces the segment with the last queues, and nothing finished comes back", async () => {
+Deno.test("No acknowledged message is redelivered after compaction replaces the segment with the latest queue state", async () => {
   const { clock, finish, leader, partition, put, say, take, wait } = await setUp(
     "compacted",
     "cleanup_policy=compact min_cleanable_dirty_ratio=0",
@@ -159,28 +159,28 @@ Deno.test("Compaction replaces the segment with the last queues, and nothing fin
   finish();
 });
 
-Deno.test("What is deleted before it is finished counts as lost", async () => {
+Deno.test("A message that is deleted before it is acknowledged counts as lost", async () => {
   const { call, finish, put, report, say, take, wait } = await setUp("trimmed");
   await put(6);
   assert.deepEqual(await take("a", 2), [0, 1]);
   assert.ok(await say("a", "accept", 0));
   await call((broker) => broker.deleteRecords("t", 5));
-  await wait(100); // the leader is another node, which learns of it a moment later
+  await wait(100); // the leader is another node, which applies the change slightly later
   assert.deepEqual(await take("a"), [5]);
   assert.ok(await say("a", "accept", 1));
   assert.equal((await report()).lost, 3);
   finish();
 });
 
-Deno.test("A dead letter waits for a topic that takes it, and is sent back once", async () => {
+Deno.test("A dead letter waits until its topic accepts it, and is redriven once", async () => {
   const { ask, call, finish, put, report, say, take, wait } = await setUp("dead letters");
   assert.equal(await ask("REGISTER dlq.t.q"), "OK");
   await put(1);
   await take("a");
   assert.ok(await say("a", "reject", 0));
   await wait(15_000);
-  const { dying, problem } = await report();
-  assert.deepEqual([dying, problem], [
+  const { archiving, problem } = await report();
+  assert.deepEqual([archiving, problem], [
     1,
     "failed to write dead letters: topic dlq.t.q does not accept dead letters: set errors.deadletterqueue.group.enable=true on it",
   ]);
@@ -188,14 +188,14 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(6000);
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
-  assert.deepEqual(await redriveMessages(), { sent: 1, deleted: 0, left: 0 });
+  assert.deepEqual(await redriveMessages(), { redriven: 1, deleted: 0, remaining: 0 });
   assert.deepEqual(await take("b"), [0]);
   assert.ok(await say("b", "accept", 0));
-  assert.deepEqual([(await redriveMessages()).sent, await take("c")], [0, []]);
+  assert.deepEqual([(await redriveMessages()).redriven, await take("c")], [0, []]);
   finish();
 });
 
-Deno.test("Dead letters behind an open transaction are sent back after it", async () => {
+Deno.test("Dead letters above the last stable offset are redriven after the transaction ends", async () => {
   const { ask, call, finish, put, say, take, wait } = await setUp("letters behind");
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await put(2);
@@ -209,16 +209,20 @@ Deno.test("Dead letters behind an open transaction are sent back after it", asyn
   assert.ok(await say("a", "reject", 0, 2));
   await wait(1000);
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
-  assert.deepEqual(await redriveMessages(), { sent: 0, deleted: 0, left: 2 });
+  assert.deepEqual(await redriveMessages(), { redriven: 0, deleted: 0, remaining: 2 });
   await call((broker) => transactions(broker).end(producer, { isCommit: false, isAwaited: true }));
-  assert.deepEqual([await redriveMessages(), await take("b")], [{ sent: 2, deleted: 0, left: 0 }, [
+  assert.deepEqual([await redriveMessages(), await take("b")], [{
+    redriven: 2,
+    deleted: 0,
+    remaining: 0,
+  }, [
     0,
     1,
   ]]);
   finish();
 });
 
-Deno.test("While dead letters can't be written the log doesn't grow, and delayed jobs come afterwards", async () => {
+Deno.test("The log does not grow while dead letters are blocked, and delayed messages are delivered afterwards", async () => {
   const { ask, delay, finish, leader, say, take, wait } = await setUp("no letters", "", {
     nodes: 1,
   });
@@ -226,7 +230,7 @@ Deno.test("While dead letters can't be written the log doesn't grow, and delayed
   await delay(1000, 1001, 1002, 1003);
   assert.deepEqual(await take("a"), []);
   await wait(100);
-  // So many die that the delayed ones find no room when they are due.
+  // Enough messages fail that there is no capacity for the delayed ones when they are due.
   await delay(...Array(WAITING_MAX).fill(0));
   for (let first = 4; first < 4 + WAITING_MAX;) {
     const { length } = await take("a", WAITING_MAX);
@@ -252,14 +256,14 @@ Deno.test("A dead letter whose message was deleted is appended again, for its qu
   const redriveMessages = (mayAppend: boolean) =>
     call(({ queues }) => queues.redriveMessages(QUEUE, { mayAppend }));
   await assert.rejects(redriveMessages(false), /requires the write ACL/);
-  assert.deepEqual(await redriveMessages(true), { sent: 2, deleted: 0, left: 0 });
+  assert.deepEqual(await redriveMessages(true), { redriven: 2, deleted: 0, remaining: 0 });
   await put(1);
   assert.deepEqual([(await take("b")).sort(), await take("b", 9, "other")], [[1, 2, 3], [3]]);
   assert.equal((await report()).lost, 0);
   finish();
 });
 
-Deno.test("Dead letters come back from an earlier topic, too, and one that is too long holds nobody up", async () => {
+Deno.test("Dead letters are also redriven from a previous dead-letter topic, and an oversized one blocks no others", async () => {
   const { ask, call, configure, finish, put, say, take, wait } = await setUp("two topics");
   await put(1, "k".repeat(600));
   await put(2);
@@ -273,11 +277,11 @@ Deno.test("Dead letters come back from an earlier topic, too, and one that is to
   assert.equal(await ask("REGISTER t max_message_bytes=1000"), "OK");
   await wait(500);
   const result = await call(({ queues }) => queues.redriveMessages(QUEUE));
-  assert.deepEqual([result, await take("b")], [{ sent: 2, deleted: 1, left: 0 }, [1, 2]]);
+  assert.deepEqual([result, await take("b")], [{ redriven: 2, deleted: 1, remaining: 0 }, [1, 2]]);
   finish();
 });
 
-Deno.test("A queue that no worker has used counts what is deleted, also under the next leader", async () => {
+Deno.test("A queue without workers counts deleted messages, even after a failover", async () => {
   const { call, finish, leader, put, report, wait } = await setUp("unused");
   await put(2);
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
@@ -291,7 +295,7 @@ Deno.test("A queue that no worker has used counts what is deleted, also under th
   finish();
 });
 
-Deno.test("A member's session that ends releases only what came through it", async () => {
+Deno.test("Closing a share session releases only the messages that it acquired", async () => {
   const cluster = await setUp("two sessions");
   const { call, clock, configure, finish, put, take, wait } = cluster;
   await configure("share.release.backoff.mode", "off");
@@ -317,7 +321,7 @@ Deno.test("A member's session that ends releases only what came through it", asy
   finish();
 });
 
-Deno.test("An operator sees the first jobs, releases them, and puts them aside", async () => {
+Deno.test("An operator can list, release and dead-letter the oldest pending messages", async () => {
   const { call, delay, finish, leader, report, say, take, wait } = await setUp("operator");
   await delay(0, 0, 60_000, 0, 0);
   assert.deepEqual(await take("Ada", 2), [0, 1]);
@@ -337,12 +341,12 @@ Deno.test("An operator sees the first jobs, releases them, and puts them aside",
   leader().kill();
   await wait(3000);
   const { deadLetters, workers } = await report();
-  assert.deepEqual([deadLetters, workers], [1, [{ worker: "Ada", taken: 1 }]]);
+  assert.deepEqual([deadLetters, workers], [1, [{ worker: "Ada", acquired: 1 }]]);
   assert.deepEqual(await take("b"), [0, 2, 4]);
   finish();
 });
 
-Deno.test("What compaction replaces counts as finished, whatever its state", async () => {
+Deno.test("A message that compaction removes counts as acknowledged, regardless of its state", async () => {
   const { call, clock, configure, finish, partition, put, report, say, take, wait } = await setUp(
     "replaced",
     "cleanup_policy=compact min_cleanable_dirty_ratio=0",
@@ -358,16 +362,16 @@ Deno.test("What compaction replaces counts as finished, whatever its state", asy
   assert.deepEqual((await take("b")).sort((a, b) => a - b), [8, 9, 10, 11, 12, 13, 14, 15, 16]);
   assert.ok(await say("a", "reject", 2) && await say("b", "accept", 8, 17));
   await wait(1000);
-  // The old value of its letter must not replace the new one.
+  // The old value in its dead letter must not overwrite the new value.
   await call((broker) => broker.deleteRecords("t", 8)).catch(() => {});
   await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await take("c"), []);
-  const { deadLetters, dying, lost, partitions, waiting } = await report();
-  assert.deepEqual([waiting, dying, deadLetters, lost, partitions[0]!.end], [0, 0, 0, 0, 17]);
+  const { deadLetters, archiving, lost, partitions, waiting } = await report();
+  assert.deepEqual([waiting, archiving, deadLetters, lost, partitions[0]!.end], [0, 0, 0, 0, 17]);
   finish();
 });
 
-Deno.test("A topic takes only so many queues", async () => {
+Deno.test("The number of queues per topic is limited", async () => {
   const { call, finish } = await setUp("many queues");
   const create = (queue: string) =>
     call(({ queues }) => queues.create({ queue, topic: "t" }, { isShareGroup: false }));
@@ -376,7 +380,7 @@ Deno.test("A topic takes only so many queues", async () => {
   finish();
 });
 
-Deno.test("A share group's member and other workers share a queue, and a closed connection ends its attempt", async () => {
+Deno.test("A share group member and other workers share a queue, and a closed connection ends its attempt", async () => {
   const cluster = await setUp("share group");
   const { call, clock, configure, finish, put, report, take, wait } = cluster;
   await configure("share.release.backoff.mode", "off");
@@ -419,7 +423,7 @@ Deno.test("A share group's member and other workers share a queue, and a closed 
 
 const valueAt = (offset: number) => `${offset}`.padEnd(1000, "-");
 
-/** A thousand jobs of a kilobyte, in batches of 20. */
+/** Produces a thousand messages of one kilobyte, in batches of 20. */
 async function withLongJobs(seed: string) {
   const cluster = await setUp(seed, "", {
     nodes: 1,
@@ -436,11 +440,11 @@ async function withLongJobs(seed: string) {
   return cluster;
 }
 
-Deno.test("Memory that is lent to a worker is its own until it gives it back, and only 16 reads are lent", async () => {
+Deno.test("A buffer that a worker borrows is not reused until it is returned, and at most 16 reads are borrowed", async () => {
   const { call, finish, say, wait } = await withLongJobs("lent memory");
   const releases: (() => void)[] = [];
   const borrow = async (queue: string) => {
-    const taken = await call(({ queues }) =>
+    const acquired = await call(({ queues }) =>
       queues.take({
         queue,
         topics: [{ topic: "t", partitions: null }],
@@ -455,13 +459,13 @@ Deno.test("Memory that is lent to a worker is its own until it gives it back, an
         onBorrowed: (release) => releases.push(release),
       })
     );
-    return taken.find(({ lent }) => lent)?.lent;
+    return acquired.find(({ lent }) => lent)?.lent;
   };
   const overwritten = (await borrow("q"))!;
   overwritten.bytes.fill(0);
   assert.ok(await say("a", "release", 0, 110));
   const lent = [(await borrow("q"))!, (await borrow("q"))!];
-  await wait(3000); // their rests are dropped, so other reads look for memory
+  await wait(3000); // their remainders are evicted, so other reads need new buffers
   let others = 0;
   while (await borrow(`other${others}`)) others++;
   assert.equal(others + new Set([overwritten, ...lent].map(({ bytes }) => bytes.buffer)).size, 16);
@@ -476,7 +480,7 @@ Deno.test("Memory that is lent to a worker is its own until it gives it back, an
   finish();
 });
 
-Deno.test("Members get each batch once and in order, also when one of them releases its messages", async () => {
+Deno.test("Members receive each batch once and in order, even if one of them releases its messages", async () => {
   const cluster = await withLongJobs("members");
   const { call, clock, finish } = cluster;
   const { topicId } = (await call((broker) => broker.describeTopic("t")))!;
@@ -518,7 +522,7 @@ Deno.test("Members get each batch once and in order, also when one of them relea
   finish();
 });
 
-Deno.test("Workers finish all jobs while nodes and networks fail", async () => {
+Deno.test("Workers process all messages under node and network faults", async () => {
   for (const seed of [1, 2]) {
     const { commits = 0, problems } = await simulate({ seed, scenario: "queues" });
     assert.deepEqual(problems, [], `deno task sim --scenario queues --seed=${seed} --trace`);

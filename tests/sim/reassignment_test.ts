@@ -11,7 +11,7 @@ const [TOPIC, NODE] = [2, 4];
 const OFFSETS = "__consumer_offsets";
 const WAIT = { maxMs: 120_000 };
 
-/** Segments have four messages. The default replication factor is 1. */
+/** Starts a cluster with four messages per segment, and a default replication factor of 1. */
 async function setUp(nodes: number) {
   const cluster = await startedCluster("reassignment", {
     nodes,
@@ -22,7 +22,7 @@ async function setUp(nodes: number) {
     const client = await clock.settle(SimKafkaClient.connect(cluster, "client", "n2"));
     return await clock.settle(client.ask(api, version, body)).finally(() => client.close());
   };
-  /** Returns the error code of the first partition. */
+  /** Reassigns partitions. Returns the error code of the first partition. */
   const alter = async (all: (number[] | null)[], { name = "t", ...fields } = {}) => {
     const partitions = all.map((replicas, partitionIndex) => ({ partitionIndex, replicas }));
     const request = { topics: [{ name, partitions }], ...fields };
@@ -46,7 +46,7 @@ async function setUp(nodes: number) {
   return { ...cluster, alter, described, kafka, list, sizes, state, untilDone };
 }
 
-Deno.test("A raised replication factor protects old and new messages, and a lowered one frees the replicas", async () => {
+Deno.test("Raising the replication factor protects old and new messages, and lowering it frees replicas", async () => {
   const { administer, alter, clock, connect, described, finish, kafka, list, machines, ...rest } =
     await setUp(4);
   const { sizes, untilDone } = rest, ask = await connect("n2");
@@ -81,7 +81,7 @@ Deno.test("A raised replication factor protects old and new messages, and a lowe
   finish();
 });
 
-Deno.test("A reassignment moves single partitions, and refuses what it can't do", async () => {
+Deno.test("A reassignment moves individual partitions, and rejects unsupported requests", async () => {
   const { administer, alter, ask, clock, described, finish, kafka, sizes, untilDone } = await setUp(
     4,
   );
@@ -105,7 +105,7 @@ Deno.test("A reassignment moves single partitions, and refuses what it can't do"
   const tooMany = { replicationFactor: 5, assignments: null };
   await assert.rejects(administer((broker) => broker.reassign("t", tooMany)), /allows 1 to 4/);
 
-  // `--throttle` is refused, and `--verify` can clear throttles.
+  // `--throttle` is rejected, but `--verify` can clear throttles.
   for (const [configOperation, expected] of [[0, INVALID_CONFIG], [1, 0]] as const) {
     const resources = ([[TOPIC, "t", "replicas"], [NODE, "1", "rate"]] as const).map((
       [resourceType, resourceName, end],
@@ -129,7 +129,7 @@ Deno.test("A reassignment moves single partitions, and refuses what it can't do"
   finish();
 });
 
-Deno.test("Metadata lists the whole replication factor while a node is replaced", async () => {
+Deno.test("Metadata lists the full replica set while a node is replaced", async () => {
   const { administer, ask, clock, described, finish, list, machines, removeNode, state } =
     await setUp(3);
   await ask("REGISTER t partitions=3 rf=3");

@@ -4,7 +4,7 @@ import { SimKafkaClient } from "./kafka_client.ts";
 
 const SILENCE_MS = 10_000;
 
-/** A cluster whose topic `t` has three entries. `recreate()` deletes the topic and creates it with five others. */
+/** A cluster whose topic `t` has three messages. `recreate()` recreates the topic with five other messages. */
 async function setUp(seed: string) {
   const cluster = await startedCluster(seed);
   const { ask: admin } = cluster;
@@ -20,7 +20,7 @@ async function setUp(seed: string) {
   return { ...cluster, admin, recreate };
 }
 
-Deno.test("A consumer with a leader epoch of a deleted topic is fenced, until it gets new metadata", async () => {
+Deno.test("A consumer with the leader epoch of a deleted topic is fenced until it refreshes its metadata", async () => {
   const { connectKafka, recreate, ...cluster } = await setUp("read on");
   const kafka = await connectKafka("n2");
   const old = (await kafka.epochOf("t"))!;
@@ -37,14 +37,14 @@ Deno.test("A consumer with a leader epoch of a deleted topic is fenced, until it
   cluster.finish();
 });
 
-Deno.test("A fetch that waits at a topic's end fails when the topic is created again", async () => {
+Deno.test("A fetch that waits at the high watermark fails when the topic is recreated", async () => {
   const { clock, network, recreate, ...cluster } = await setUp("waiting");
   const waitAt = async (host: string) => {
     using client = await SimKafkaClient.connect({ clock, network }, "waiter", host);
     const { leaderEpoch } = (await client.epochOf("t"))!;
     for (;;) {
       const { status } = await client.fetch("t", 3, { leaderEpoch, waitMs: 10_000 });
-      // A consumer that is told in between that the topic is unknown asks again.
+      // A consumer retries if it gets an unknown-topic error in between.
       if (status !== "UNKNOWN_TOPIC_OR_PARTITION") return status;
     }
   };
@@ -55,7 +55,7 @@ Deno.test("A fetch that waits at a topic's end fails when the topic is created a
   cluster.finish();
 });
 
-Deno.test("All nodes report the same topic id, and none takes a newer topic for an older one", async () => {
+Deno.test("All nodes report the same topic id, and none confuses a recreated topic with its predecessor", async () => {
   const { admin, clock, connectKafka, network, recreate, ...cluster } = await setUp("ids");
   const epochAt = async (host: string) => (await (await connectKafka(host)).epochOf("t"))!;
   const old = await epochAt("n1");
@@ -65,12 +65,12 @@ Deno.test("All nodes report the same topic id, and none takes a newer topic for 
   assert.equal((await late.fetch("t", 1, old)).values[0], "old-1");
 
   network.partition(["n3"], ["n1", "n2"]);
-  await clock.runFor(SILENCE_MS); // the others give it no segment to lead any more
+  await clock.runFor(SILENCE_MS); // the other nodes stop assigning it segments to lead
   await recreate();
   const now = await epochAt("n1");
   assert.notEqual(now.topicId, old.topicId);
   assert.equal((await epochAt("n2")).topicId, now.topicId);
-  // Node 3 doesn't know the new topic yet.
+  // The metadata of node 3 doesn't have the new topic yet.
   assert.equal((await late.fetch("t", 1, now)).status, "NOT_LEADER_OR_FOLLOWER");
   network.healAll();
   const deadlineMs = clock.nowMs() + STEP_MS_MAX;

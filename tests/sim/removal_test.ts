@@ -6,10 +6,10 @@ import {
   STEP_MS_MAX,
 } from "./directed_cluster.ts";
 
-/** A node that is silent for so long is replaced in its segments. */
+/** A node that is unresponsive for this long is replaced in its replica sets. */
 const LOST_MS = 5000;
 
-Deno.test("A removal succeeds for a node that holds the only replica of some segments", async () => {
+Deno.test("A node that holds the only replica of some segments can be removed", async () => {
   const { ask, clock, finish, machines, removeNode } = await startedCluster("the only replica");
   const metadata = () => machines[0]!.node!.inspect().metadata;
   const holders = () =>
@@ -28,7 +28,7 @@ Deno.test("A removal succeeds for a node that holds the only replica of some seg
 
 for (const [remaining, removed] of [[1, [2]], [2, [1]], [1, [2, 3]], [3, [1, 2]]] as const) {
   const all = [remaining, ...removed].sort();
-  Deno.test(`The removal of node ${removed.join(" and ")} of ${all.length} nodes leaves one that works alone`, async () => {
+  Deno.test(`Removing node ${removed.join(" and ")} of ${all.length} nodes leaves a working single node`, async () => {
     const cluster = directedCluster("one remains");
     const { clock, failures } = cluster;
     const machines = cluster.machines.slice(0, all.length);
@@ -55,7 +55,7 @@ for (const [remaining, removed] of [[1, [2]], [2, [1]], [1, [2, 3]], [3, [1, 2]]
   });
 }
 
-Deno.test("A removal succeeds for a live and a dead node of three", async () => {
+Deno.test("A live node and a dead node can be removed from a three-node cluster", async () => {
   const { ask, clock, finish, machines, removeNode } = await startedCluster("a dead one, too");
   assert.equal(await ask("REGISTER t"), "OK");
   assert.equal(await ask("PUT t before"), "OK");
@@ -111,14 +111,14 @@ for (const removed of [[2], [2, 1]]) {
   });
 }
 
-Deno.test("A node that learns of a removal from a snapshot forgets the removed node's address", async () => {
+Deno.test("A node that learns of a removal from a snapshot drops the removed node's address", async () => {
   const { ask, clock, machines, removeNode } = await startedCluster("removed", { nodes: 4 });
   const away = machines[2]!;
   away.kill();
   await removeNode(4);
   const known = () => machines[0]!.node!.inspect().metadata;
   await clock.runUntil(() => !known().nodes.has(4), { maxMs: STEP_MS_MAX });
-  // So much metadata that the node gets a snapshot instead of the log entries that it lacks.
+  // Writes enough metadata that the node receives a snapshot instead of the missing log entries.
   assert.equal(await ask("REGISTER t"), "OK");
   for (let i = 0; i < 600 * ENTRIES_PER_SEGMENT; i++) assert.equal(await ask(`PUT t ${i}`), "OK");
   away.start();

@@ -6,7 +6,7 @@ import { framesIn, joinFrames } from "./rpc_tap.ts";
 /** Longer than an election. */
 const ELECTED_AFTER_MS = 3000;
 
-Deno.test("A node that was down catches up although the leader's disk was replaced meanwhile", async () => {
+Deno.test("A node that was down catches up even if the leader's disk was replaced in the meantime", async () => {
   const cluster = directedCluster("a new disk leads", { nodes: 5 });
   const { clock, machines } = cluster;
   const [first, , third, , fifth] = machines;
@@ -62,7 +62,7 @@ Deno.test("A node that was down while all other disks were replaced causes only 
   cluster.finish();
 });
 
-Deno.test("The first node with an emptied disk creates no second cluster", async () => {
+Deno.test("The bootstrap node does not create a second cluster after its disk is wiped", async () => {
   const cluster = directedCluster("an empty disk");
   const { clock, failures, machines: [first, second] } = cluster;
   await cluster.start();
@@ -86,8 +86,8 @@ Deno.test("The first node with an emptied disk creates no second cluster", async
 /** Long enough for several elections. */
 const ELECTIONS_MS = 10_000;
 
-Deno.test("A node that was down is not elected by the new disks of nodes that it knows", async () => {
-  // While this is set, Raft's messages don't reach nodes 3 and 4. They have joined, but their logs are empty.
+Deno.test("A node that was down is not elected by former members with new disks", async () => {
+  // While this is set, Raft messages to nodes 3 and 4 are dropped. They have joined, but their logs are empty.
   let areDeaf = false;
   const cluster = directedCluster("an old configuration", {
     nodes: 5,

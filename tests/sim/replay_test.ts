@@ -1,4 +1,4 @@
-// A few whole seeds, for `deno task test`. `simulation_test.ts` runs many.
+// Runs a few complete seeds for `deno task test`. `simulation_test.ts` runs many more.
 import assert from "node:assert/strict";
 import { simulate } from "./simulation.ts";
 
@@ -10,7 +10,7 @@ Deno.test("A seed replays a simulated cluster exactly", async () => {
 });
 
 Deno.test("A seed has idempotent and transactional producers, a group, fetches, PUT and GET", async () => {
-  // This scenario names none of the Kafka clients. `loads_test.ts` covers the shapes of all others.
+  // This scenario enables none of the Kafka clients explicitly. `loads_test.ts` covers the other scenarios.
   const result = await simulate({ seed: 1, scenario: "signs" });
   assert.deepEqual(result.problems, []);
   const kinds = [

@@ -19,29 +19,29 @@ import {
 } from "../../server/replication/segment/mod.ts";
 import { messagesOf } from "../../server/records/mod.ts";
 import { type Log, RecordReader } from "../../storage/mod.ts";
-import { ReportedLosses, type SealSeen } from "./reported_losses.ts";
+import { type ObservedSeal, ReportedLosses } from "./reported_losses.ts";
 import type { Machine } from "./machine.ts";
 import { concatBytes } from "../../world/mod.ts";
 
 const READ_BYTES = 1024 * 1024;
 
-/** The seal of a segment as it was first seen. ⛔ It never changes. */
+/** The seal of a segment as it was first observed. ⛔ It never changes. */
 interface Seal {
   count: number;
   length: number;
   seenBy: string;
 }
 
-/** Compares each node's metadata with what any node knew before. One per simulation. */
+/** Compares each node's metadata with all earlier observations. The simulation calls it periodically. */
 export class MetadataChecker {
   readonly #seals = new Map<string, Seal>();
   readonly #writers = new Map<string, string>();
-  /** The cursor in the newest seal that was seen, by topic and life. */
+  /** The shared cursor in the latest observed seal, by topic and topic epoch. */
   readonly #cursors = new Map<string, { segment: number; offset: number }>();
   readonly #onFailure: (message: string) => void;
   readonly #nowMs: () => number;
-  /** The seals by topic, in the order in which they were seen. */
-  readonly #seen = new Map<string, SealSeen[]>();
+  /** The seals by topic, in the order in which they were observed. */
+  readonly #seen = new Map<string, ObservedSeal[]>();
   #alarms = 0;
 
   constructor(nowMs: () => number, onFailure: (message: string) => void) {
@@ -49,17 +49,17 @@ export class MetadataChecker {
     this.#onFailure = onFailure;
   }
 
-  /** The entries of a topic that may be missing according to its seals. */
+  /** Returns the possible data loss that a topic's seals report. */
   lossesOf(topic: string): ReportedLosses {
     return new ReportedLosses(this.#seen.get(topic) ?? []);
   }
 
-  /** How many segments were sealed with a possible loss of acknowledged entries. */
+  /** Number of seals that report possible data loss. */
   get alarms(): number {
     return this.#alarms;
   }
 
-  /** How many sealed segments were seen. */
+  /** Number of observed sealed segments. */
   get sealed(): number {
     return this.#seals.size;
   }
@@ -88,7 +88,7 @@ export class MetadataChecker {
         this.#onFailure(`${name} has two writers in metadata`);
       }
     }
-    // Compaction joins segments.
+    // Compaction merges segments.
     if (segment.count === null || segment.length === null || segment.generation > 0) return;
     const { count, length } = segment;
     const seal = this.#seals.get(name) ?? { count, length, seenBy: machine.host };
@@ -113,14 +113,14 @@ export class MetadataChecker {
     const key = `${topic.name} ${segment.number}`;
     const life = `${topic.name} ${topic.topicEpoch}`;
     const newest = this.#cursors.get(life) ?? { segment: 0, offset: 0 };
-    // A node that gets metadata late shows an older seal after a newer one.
+    // A node with lagging metadata can show an older seal after a newer one was observed.
     const isOlder = segment.number < newest.segment;
     if (isOlder ? offset > newest.offset : offset < newest.offset) {
       this.#onFailure(
         `the cursor of ${key} is at ${offset}, but at ${newest.offset} in segment ${newest.segment}`,
       );
     }
-    // `DeleteRecords` may have moved it into the open segment since the seal.
+    // `DeleteRecords` may have advanced the cursor into the open segment since the seal.
     if (offset > Math.max(segment.baseOffset + segment.count!, topic.deleteRecordsOffset)) {
       this.#onFailure(`the cursor of ${key} at ${offset} is beyond what was committed`);
     }
@@ -128,7 +128,7 @@ export class MetadataChecker {
   }
 }
 
-/** Finds a sealed replica on these machines with a wrong length. `null`: there is none. */
+/** Returns a sealed replica on these machines that has the wrong length, or `null`. */
 export function findPartialReplica(machines: readonly Machine[]): string | null {
   for (const machine of machines) {
     if (!machine.node) return `${machine.host} does not run`;
@@ -140,7 +140,7 @@ export function findPartialReplica(machines: readonly Machine[]): string | null 
   return null;
 }
 
-/** Finds a sealed replica of one topic with a wrong length. `null`: there is none. */
+/** Returns a sealed replica of one topic that has the wrong length, or `null`. */
 export function findPartialReplicaOf(
   topic: PartitionInfo,
   machines: readonly Machine[],
@@ -158,17 +158,17 @@ export function findPartialReplicaOf(
   return null;
 }
 
-/** Reads all sealed replicas of a machine, and returns the first one that can't be read. `null`: there is none. */
+/** Reads all sealed replicas on a machine. Returns the first unreadable one, or `null`. */
 export async function findCorruptReplica(machine: Machine): Promise<string | null> {
   if (!machine.node) return `${machine.host} does not run`;
   const { metadata, store } = machine.node.inspect();
-  let corrupt: string | null = null; // reads all replicas, since reading a corrupt one starts its repair
+  let corrupt: string | null = null; // continues after a failure, because reading a corrupt replica starts its repair
   for (const topic of metadata.partitions.values()) {
     for (const segment of topic.segments) {
       const { length, number, replicas } = segment;
       if (length === null || !replicas.includes(machine.nodeId)) continue;
       const log = store.get(logNameOf(targetOf(topic.name, segment)));
-      if (log === undefined) continue; // not created yet, or just being copied
+      if (log === undefined) continue; // not created yet, or still being copied
       try {
         await readAll(log);
       } catch (error) {
@@ -179,15 +179,13 @@ export async function findCorruptReplica(machine: Machine): Promise<string | nul
   return corrupt;
 }
 
-/** The entries of a topic, and what is wrong with its replicas. */
+/** The messages of a topic, and the problems of its replicas. */
 export interface TopicContent {
   entries: string[];
   problems: string[];
 }
 
-/**
- * Reads a topic from all its replicas, and compares them byte by byte. All `machines` must run.
- */
+/** Reads a topic from all its replicas, and compares them byte by byte. All `machines` must be up. */
 export async function readTopic(
   machines: readonly Machine[],
   topic: PartitionInfo,
@@ -207,7 +205,7 @@ export async function readTopic(
   return { entries, problems };
 }
 
-/** Finds a replica of a segment that was trimmed or deleted. `null`: there is none. */
+/** Returns a leftover replica of a trimmed or deleted segment, or `null`. */
 export function findLeftover(machines: readonly Machine[], state: MetadataState): string | null {
   for (const { host, node } of machines) {
     if (!node) return `${host} does not run`;
@@ -219,7 +217,7 @@ export function findLeftover(machines: readonly Machine[], state: MetadataState)
   return null;
 }
 
-/** Finds a machine whose metadata differs from `state`. `null`: there is none. */
+/** Returns a machine whose metadata differs from `state`, or `null`. */
 export function findOtherMetadata(
   machines: readonly Machine[],
   state: MetadataState,
@@ -265,14 +263,14 @@ export async function readReplicas(
     }
     if (!best || bytes.length > best.bytes.length) best = { host: machine.host, bytes };
   }
-  // Its only replica may have moved to a machine that had its turn already.
+  // Its only replica may have moved to a machine that was already read.
   if (best === null && segment.replicas !== replicas) {
     return await readReplicas(machines, topic, segment, problems);
   }
   return best?.bytes ?? new Uint8Array(0);
 }
 
-/** The record batches of Kafka clients in packed records, side by side. */
+/** Extracts and concatenates the Kafka record batches in encoded log records. */
 export function batchesIn(records: Uint8Array): Uint8Array {
   const batches: Uint8Array[] = [];
   const reader = new RecordReader(records);

@@ -1,16 +1,16 @@
 /**
- * Reported losses: the acknowledged entries that a topic may lack according to its seals.
+ * Reported data loss: the acknowledged messages that a topic may have lost according to its seals.
  *
  * @module
  */
 
 import type { Attempt } from "../checkers/history.ts";
 
-/** How long after its first entry a new segment can appear in the nodes' metadata. */
+/** Maximum delay between a segment's first message and its appearance in the nodes' metadata. */
 const SLACK_MS = 2000;
 
-/** When a sealed segment was first seen, and whether its seal reports a possible loss. */
-export interface SealSeen {
+/** When a sealed segment was first observed, and whether its seal reports possible data loss. */
+export interface ObservedSeal {
   number: number;
   atMs: number;
   mayHaveLost: boolean;
@@ -20,9 +20,9 @@ export interface SealSeen {
 export class ReportedLosses {
   readonly #spans: readonly { fromMs: number; toMs: number }[];
 
-  constructor(seals: readonly SealSeen[]) {
+  constructor(seals: readonly ObservedSeal[]) {
     const ordered = seals.toSorted((a, b) => a.number - b.number);
-    // Segments without entries may be missing between them.
+    // Empty segments may be missing between them.
     const before = new Map(ordered.map((seal, i) => [seal, ordered[i - 1]?.atMs ?? 0]));
     this.#spans = seals.filter((seal) => seal.mayHaveLost).map((seal) => ({
       fromMs: before.get(seal)! - SLACK_MS,
@@ -35,7 +35,7 @@ export class ReportedLosses {
     return this.#spans.length > 0;
   }
 
-  /** Whether the entry can have been in a segment whose seal reports a possible loss. */
+  /** Whether the message may have been in a segment whose seal reports possible data loss. */
   explain(attempt: Attempt): boolean {
     return this.#spans.some(({ fromMs, toMs }) =>
       attempt.startMs <= toMs && attempt.endMs >= fromMs
@@ -43,7 +43,7 @@ export class ReportedLosses {
   }
 }
 
-/** For a topic that must not lose anything. */
+/** Returns an empty set of losses, for a topic that must not lose data. */
 export function noLosses(): ReportedLosses {
   return new ReportedLosses([]);
 }

@@ -13,7 +13,7 @@ function bug(): never {
   throw new TypeError("planted");
 }
 
-/** A cluster with the topic `t`. `leader` leads it, and `other` doesn't. */
+/** Starts a cluster with the topic `t`. `leader` is its leader, and `other` is another node. */
 async function setUp(seed: string) {
   const cluster = await startedCluster(seed, { shape: { maxSegmentEntries: 100 } });
   assert.equal(await cluster.ask("REGISTER t"), "OK");
@@ -38,7 +38,7 @@ async function setUp(seed: string) {
   return { ...cluster, broker, failures, finishWithBug, leader, other };
 }
 
-Deno.test("A bug in an HTTP handler is logged, and answered with status 500", async () => {
+Deno.test("A bug in an HTTP handler is logged, and returns status 500", async () => {
   const cluster = await setUp("http handler");
   cluster.broker.tables.newest = () => {
     assertLocal(false, "planted");
@@ -49,10 +49,10 @@ Deno.test("A bug in an HTTP handler is logged, and answered with status 500", as
   await cluster.finishWithBug();
 });
 
-Deno.test("A bug in the reaction to a hang-up is logged, and ends nothing else", async () => {
+Deno.test("A bug in a disconnect handler is logged, and affects nothing else", async () => {
   const cluster = await setUp("abort");
   cluster.broker.growth = () => ({ done: new Promise(() => {}), cancel: bug });
-  // An uncaught error would end the test's process without a result.
+  // An uncaught error would kill the test process without a result.
   const onError = (event: ErrorEvent) => {
     event.preventDefault();
     cluster.failures.push(`uncaught: ${event.message}`);
@@ -65,7 +65,7 @@ Deno.test("A bug in the reaction to a hang-up is logged, and ends nothing else",
   await cluster.finishWithBug();
 });
 
-Deno.test("A bug in a text request is logged, and ends its connection", async () => {
+Deno.test("A bug in a text request is logged, and closes its connection", async () => {
   const cluster = await setUp("text");
   cluster.broker.state = bug;
   const ask = await cluster.connect(cluster.leader.host);
@@ -73,7 +73,7 @@ Deno.test("A bug in a text request is logged, and ends its connection", async ()
   await cluster.finishWithBug();
 });
 
-Deno.test("A bug in the callback of a Kafka append is logged, and ends its connection", async () => {
+Deno.test("A bug in the callback of a Kafka append is logged, and closes its connection", async () => {
   const cluster = await setUp("kafka");
   const { broker, clock, leader } = cluster;
   const appends = broker.openAppends();
@@ -87,7 +87,7 @@ Deno.test("A bug in the callback of a Kafka append is logged, and ends its conne
   await cluster.finishWithBug();
 });
 
-Deno.test("A bug in a forwarded request is logged at the leader, and fails only that call", async () => {
+Deno.test("A bug in a forwarded request is logged on the leader, and fails only that RPC", async () => {
   const cluster = await setUp("forwarded");
   const { writer } = cluster.leader.node!.inspect().segments.led("t")!;
   writer.confirmHighWatermark = bug;
@@ -98,7 +98,7 @@ Deno.test("A bug in a forwarded request is logged at the leader, and fails only 
   await cluster.finishWithBug();
 });
 
-Deno.test("A broken invariant fails a simulation, also if the request catches it", async () => {
+Deno.test("A violated invariant fails a simulation, even if the request catches the error", async () => {
   const cluster = await setUp("invariant");
   cluster.broker.offsets = () => {
     assert.throws(() => assertInvariant(false, "planted"));

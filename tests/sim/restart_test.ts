@@ -8,9 +8,9 @@ import {
 } from "./directed_cluster.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
 
-/** So slow that a seal, which needs several writes, takes some time. */
+/** Slow enough that a seal, which needs several writes, takes noticeable time. */
 const DISK_LATENCY_MS = { min: 4, max: 6 };
-/** When the segment is sealed, relative to the node's stop. */
+/** Times of the seal, relative to the node's shutdown. */
 const OFFSETS_MS = { from: -20, to: 2, step: 0.5 };
 
 /**
@@ -51,11 +51,11 @@ Deno.test("A node that shuts down does not become the leader of a new segment", 
 const TOPICS = ["t", "u", "v"];
 const STOPS = 3;
 /**
- * New segments for each restart: one when the leader stops, and one when the new leader is not there at the start.
+ * Maximum number of new segments per restart: one when the leader stops, and one if the new leader is down at startup.
  */
 const NEW_SEGMENTS_MAX = 2;
 
-Deno.test("Nodes that are all shut down at once create no chain of new segments", async () => {
+Deno.test("A simultaneous shutdown of all nodes does not create a chain of new segments", async () => {
   const { ask, clock, connect, finish, machines } = await startedCluster("stopped at once");
   for (const topic of TOPICS) assert.equal(await ask(`REGISTER ${topic}`), "OK");
   for (let i = 0; i < STOPS; i++) {
@@ -75,7 +75,7 @@ Deno.test("Nodes that are all shut down at once create no chain of new segments"
 
 const BALANCE_AFTER_MS = 3000;
 
-Deno.test("After a rolling restart, the node that leads nearly all partitions gives most of them away", async () => {
+Deno.test("After a rolling restart, leadership is rebalanced away from the node that leads nearly all partitions", async () => {
   const shape = { balanceAfterMs: BALANCE_AFTER_MS, monitorCheckMs: 300 };
   const { ask, clock, connect, finish, machines } = await startedCluster("rolling restart", {
     shape,
@@ -118,13 +118,13 @@ const CONNECTED_AFTER_MS = 500;
 /** Full segments are sealed within this time. */
 const SEALED_AFTER_MS = 200;
 
-Deno.test("A restarted node gets no segment to lead before the cluster has registered its start", async () => {
-  // While this is set, Raft's messages to and from node 2 are dropped.
-  let isDeaf = false;
+Deno.test("A restarted node leads no segment until the cluster has registered its start", async () => {
+  // While this is set, Raft messages to and from node 2 are dropped.
+  let isReadPaused = false;
   const cluster = directedCluster("a node that is started again", {
     onBytes: (machine, remote, bytes) => {
       const isOfNode2 = machine.nodeId === 2 || remote.startsWith("n2:");
-      const frames = isOfNode2 && isDeaf ? framesIn(bytes) : null;
+      const frames = isOfNode2 && isReadPaused ? framesIn(bytes) : null;
       return frames ? joinFrames(frames.filter(({ method }) => method !== "raft")) : bytes;
     },
   });
@@ -147,13 +147,13 @@ Deno.test("A restarted node gets no segment to lead before the cluster has regis
   while (metadata().partitions.get("t")!.segments.at(-1)!.leader !== 1) await leadersOf(1);
   const run = metadata().nodes.get(2)!.nodeEpoch;
   machines[1]!.kill();
-  isDeaf = true;
+  isReadPaused = true;
   machines[1]!.start();
   await clock.runFor(CONNECTED_AFTER_MS);
   assert.deepEqual((await leadersOf(6)).filter((leader) => leader === 2), []);
   assert.equal(metadata().nodes.get(2)!.nodeEpoch, run, "it is not registered yet");
 
-  isDeaf = false;
+  isReadPaused = false;
   await clock.runUntil(() => metadata().nodes.get(2)!.nodeEpoch !== run, { maxMs: STEP_MS_MAX });
   assert.ok((await leadersOf(3)).includes(2), "now it is");
   cluster.finish();

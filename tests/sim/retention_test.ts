@@ -3,7 +3,7 @@ import { storedValues } from "../helpers/records/mod.ts";
 import { SimClient } from "./client.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
-Deno.test("A topic keeps the bytes that retention.bytes promises, however often its cursor moves", async () => {
+Deno.test("A topic retains retention.bytes of messages, regardless of how often its shared cursor advances", async () => {
   const { ask, clock, finish, shape } = await startedCluster("moves of the cursor are no entries");
   const entries = Array.from({ length: 10 * ENTRIES_PER_SEGMENT }, (_, i) => `value ${i + 10}`);
   const { length } = storedValues([new TextEncoder().encode(entries[0])]).bytes;
@@ -17,7 +17,7 @@ Deno.test("A topic keeps the bytes that retention.bytes promises, however often 
   finish();
 });
 
-Deno.test("Uncommitted entries cause no trim", async () => {
+Deno.test("Uncommitted messages do not trigger retention", async () => {
   const { ask, clock, machines, network, shape } = await startedCluster("uncommitted bytes", {
     nodes: 5,
     shape: { monitorCheckMs: 300 },
@@ -49,7 +49,7 @@ Deno.test("Uncommitted entries cause no trim", async () => {
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("An idle topic keeps its messages about as long as retention.ms says, and creates no needless segments", async () => {
+Deno.test("An idle topic retains its messages for about retention.ms, and creates no unnecessary segments", async () => {
   const { ask, clock, connectKafka, finish, machines, shape } = await startedCluster("quiet", {
     shape: { monitorCheckMs: 300 },
   });
@@ -84,7 +84,7 @@ Deno.test("A slow topic with retention.ms and retention.entries creates no tiny 
   for (const machine of machines) machine.kill();
 });
 
-Deno.test("Restarts do not prolong retention.ms on a single node", async () => {
+Deno.test("Restarts do not extend retention.ms on a single node", async () => {
   const shape = { monitorCheckMs: 300, maxSegmentEntries: 1_000_000 };
   const cluster = await startedCluster("restarts", { nodes: 1, shape });
   const { clock, machines: [machine] } = cluster;

@@ -7,7 +7,8 @@ import type { Machine } from "./machine.ts";
 /** Longer than the time between two updates of the rollback counter. */
 const QUIET_MS = 15_000;
 /**
- * After this time Raft's leader knows that a follower has an entry. Shorter than between two updates of the counter.
+ * After this time, the Raft leader has recorded that a follower has an entry. It is shorter than the update interval of
+ * the rollback counter.
  */
 const CONFIRMED_AFTER_MS = 100;
 const SEEDS = 40;
@@ -29,7 +30,7 @@ async function threeMachines(seed: number) {
 
 type Cluster = Awaited<ReturnType<typeof threeMachines>>;
 
-/** Copies the machine's drive. The result restores that copy. */
+/** Copies the machine's drive. Returns a function that restores the copy. */
 function copyDrive({ drive }: Machine): () => void {
   const files = drive.names().map((name) => [name, drive.copyFile(name)] as const);
   return () => {
@@ -48,7 +49,7 @@ async function restartWith(putBack: () => void, { clock, machines }: Cluster): P
   return third;
 }
 
-Deno.test("A node with an older copy of its drive is refused if it lacks one message, while metadata doesn't change", async () => {
+Deno.test("A node with a rolled-back drive is rejected if it lacks one message, even without metadata changes", async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const cluster = await threeMachines(seed);
     const { clock, machines, put } = cluster;
@@ -57,7 +58,7 @@ Deno.test("A node with an older copy of its drive is refused if it lacks one mes
     await clock.settle(put(20));
     await clock.runFor(QUIET_MS);
     const endPosition = raftEnd();
-    // Each seed copies the drive at another moment of the write.
+    // Each seed copies the drive at a different point during the write.
     const message = put(1);
     await clock.runFor(0.05 * seed);
     const putBack = copyDrive(machines[2]!);
@@ -72,7 +73,7 @@ Deno.test("A node with an older copy of its drive is refused if it lacks one mes
   }
 });
 
-Deno.test("A node with an older copy of its drive is refused at every start if it lacks a Raft entry", async () => {
+Deno.test("A node with a rolled-back drive is rejected at every start if it lacks a Raft entry", async () => {
   const cluster = await threeMachines(1);
   const { clock, machines, ask, put } = cluster;
   await clock.settle(put(20));
@@ -101,7 +102,7 @@ Deno.test("A node with an identical copy of its drive is accepted", async () => 
   cluster.finish();
 });
 
-Deno.test("A founder is refused with a copy of its drive from when it was alone", async () => {
+Deno.test("The bootstrap node is rejected if its drive is rolled back to before other nodes joined", async () => {
   const cluster = directedCluster("a founder's copy");
   const { clock, machines, finish } = cluster;
   const [first] = machines as [Machine];

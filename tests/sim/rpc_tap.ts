@@ -1,5 +1,5 @@
 /**
- * Decodes the frames that nodes send to each other, so that a fault can happen at a certain message.
+ * Decodes the frames between nodes, so that a specific message can trigger a fault.
  *
  * @module
  */
@@ -16,10 +16,10 @@ import { REPLICA_RPC } from "../../server/replication/mod.ts";
 import { FRAME_HEADER_BYTES, FrameKind } from "../../server/rpc/frame.ts";
 import { concatBytes } from "../../world/mod.ts";
 
-/** How much the length field counts in addition to the body. */
+/** Number of bytes that the length field counts in addition to the body. */
 const LENGTH_OVERHEAD_BYTES = FRAME_HEADER_BYTES - 4;
 
-/** The methods that faults aim at. */
+/** The RPC methods that can trigger faults. */
 export const TAPPED_METHODS = {
   ...METADATA_RPC,
   ...REPLICA_RPC,
@@ -32,20 +32,20 @@ export const TAPPED_METHODS = {
   ...MARKER_RPC,
 };
 
-/** The name of one of these, or `other`. */
+/** One of {@link TAPPED_METHODS}, or `other`. */
 export type MethodName = keyof typeof TAPPED_METHODS | "other";
 
 const NAMES: ReadonlyMap<number, MethodName> = new Map(
   Object.entries(TAPPED_METHODS).map(([name, { id }]) => [id, name as MethodName]),
 );
 
-/** One frame that a node sends. `method` is set for calls and one-way messages. */
+/** One frame that a node sends. `method` is set for requests and one-way messages. */
 export interface TappedFrame {
   method: MethodName | null;
   bytes: Uint8Array;
 }
 
-/** Decodes the frames of one write between nodes, which contains complete frames. `null`: it is no such write. */
+/** Decodes an inter-node write, which consists of complete frames. Returns `null` for any other write. */
 export function framesIn(bytes: Uint8Array): TappedFrame[] | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const frames: TappedFrame[] = [];
@@ -65,7 +65,7 @@ export function framesIn(bytes: Uint8Array): TappedFrame[] | null {
   return frames;
 }
 
-/** Joins frames to the bytes of one write. */
+/** Concatenates frames into the bytes of one write. */
 export function joinFrames(frames: readonly TappedFrame[]): Uint8Array {
   return concatBytes(frames.map(({ bytes }) => bytes));
 }

@@ -1,6 +1,7 @@
 /**
- * One valid request for each HTTP route, Kafka API and text command. The lists come from the server's own tables, so a new
- * entry is included by itself. If it needs a value that is not known here, this module throws and names it.
+ * One valid request for each HTTP route, Kafka API and text command. The lists come from the server's own tables, so
+ * new entries are included automatically. If one needs a value that is not defined here, this module throws and names
+ * it.
  *
  * @module
  */
@@ -14,10 +15,10 @@ import { type ApiName, APIS } from "../../server/protocols/kafka/frames.ts";
 import { keyedBatch } from "../helpers/records/mod.ts";
 import { encodeHttpRequest, type HttpRequest } from "./http_client.ts";
 
-/** Requests that can wait use the topic `idle`, which has no messages. All others use `busy`. Both are compacted. */
+/** Long polls use the empty topic `idle`. All other requests use `busy`. Both topics are compacted. */
 export type SampleTopic = "idle" | "busy";
 
-/** See the top of this file. */
+/** A valid request for one HTTP route, Kafka API or text command. */
 export interface SampleRequest {
   readonly name: string;
   /** `null` for the other protocols. */
@@ -25,17 +26,17 @@ export interface SampleRequest {
   readonly encode: (topicIds: Readonly<Record<SampleTopic, string>>) => Uint8Array;
 }
 
-/** Makes samples as demanding as possible. All of them use the topic `busy` then. */
+/** Options that make the samples as expensive as possible. With them, all samples use the topic `busy`. */
 export interface SampleLoad {
   /** Each client has its own queue and group. All read the key `long`. */
   readonly client: number;
-  /** Number of elements in each of Kafka's lists of partitions. */
+  /** Number of elements in each partition array of a Kafka request. */
   readonly partitions: number;
   /** The record batch of a Produce request. */
   readonly records: Uint8Array;
 }
 
-/** How long requests wait, milliseconds. */
+/** Maximum wait of long polls, in milliseconds. */
 export const SAMPLE_WAIT_MS = 20_000;
 const PAGE_FIELD = /^(count|limit)$/;
 const WAIT_FIELD = /^(max)?wait/i;
@@ -74,11 +75,11 @@ const BODIES: Readonly<Record<string, unknown>> = {
   [`POST ${QUEUE_PATH}/release`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/reject`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/extend`]: RECEIPTS,
-  // Without a password: the first user would lock the other requests out.
+  // No password, because the first user would enable authentication for the other requests.
   "PUT /v1/users/{name}": {
     quota: { inBytesPerSecond: null, outBytesPerSecond: null, connections: 5 },
   },
-  "POST /v1/users/{name}/rights": { add: [] },
+  "POST /v1/users/{name}/acls": { add: [] },
 };
 
 const COMMAND_SAMPLES: Readonly<Record<Command, string>> = {
@@ -91,7 +92,7 @@ const COMMAND_SAMPLES: Readonly<Record<Command, string>> = {
   PING: "PING",
 };
 
-/** Values of Kafka's fields. Other numbers are 0, and other texts "x". */
+/** Values of Kafka fields. Other numbers default to 0, and other strings to "x". */
 const KAFKA_FIELDS: Readonly<Record<string, unknown>> = {
   acks: -1,
   forgottenTopicsData: [],
@@ -140,7 +141,7 @@ function httpSamples(load?: SampleLoad): [string, HttpRequest][] {
       samples.set(name, httpSample(name, operation, load));
     }
   }
-  // Health checks and metrics are not in the document.
+  // Health checks and metrics are not in the OpenAPI document.
   for (const { method, path } of app.routes) {
     const name = `${method} ${path.replace(/:(\w+)/g, "{$1}")}`;
     if (method !== "ALL" && !samples.has(name)) samples.set(name, httpSample(name, {}, load));
@@ -210,7 +211,7 @@ function structOf(layout: Layout, target: KafkaTarget): Record<string, unknown> 
   return Object.fromEntries(layout.map((field) => [field.name, valueOf(field, target)]));
 }
 
-/** Each array has one element, except the lists of partitions under load. */
+/** Generates a field value. Each array has one element, except for partition arrays under load. */
 function valueOf(field: FieldLayout, target: KafkaTarget): unknown {
   const { missing, name, type } = field, { load } = target;
   if (name in KAFKA_FIELDS) return KAFKA_FIELDS[name];

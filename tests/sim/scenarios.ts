@@ -1,6 +1,6 @@
 /**
- * Scenarios: what a simulation has in place of the values that its seed draws (`draw_shape.ts`). A kind of client with the
- * count 0 runs in the background (`loads.ts`).
+ * A scenario overrides the random parameters of a seed (`draw_shape.ts`). A kind of client with the count 0 runs in the
+ * background (`loads.ts`).
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { LIGHT_STORAGE, type Shape } from "./shape.ts";
 
 const MIB = 1024 * 1024;
 
-/** Shared by scenarios about recoveries: a fast load and a fast network. */
+/** Shared by the recovery scenarios: a high load and a fast network. */
 const QUICK_FIVE = {
   nodes: 5,
   lateNodes: 0,
@@ -107,9 +107,9 @@ const COMPACTION_LOAD = {
   faultEveryMs: 1200,
 } as const satisfies Readonly<Partial<Shape>>;
 
-/** Scenarios in which one kind of fault is frequent. They exercise rules that matter rarely. */
+/** Scenarios in which one kind of fault is frequent. They exercise rules that rarely apply. */
 export const SCENARIOS = {
-  /** A writer counts as dead, but is still connected to one replica, and its lease doesn't expire. */
+  /** A leader is considered dead, but is still connected to one replica, and its lease doesn't expire. */
   isolatedWriter: {
     ...QUICK_FIVE,
     diskLatencyMs: { min: 1, max: 4 },
@@ -117,7 +117,7 @@ export const SCENARIOS = {
     faultEveryMs: 1500,
     restartMsMax: 50,
   },
-  /** Nodes are taken for dead, rightly or not, and clients keep asking where the topic ends. Short, with little load. */
+  /** Nodes are considered dead, correctly or not, while clients poll the high watermark. Short, with a light load. */
   signs: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -151,7 +151,7 @@ export const SCENARIOS = {
     faultEveryMs: 400,
     restartMsMax: 600,
   },
-  /** A replica forgets its fence during the recovery that relies on it. Slow disks make that take long enough. */
+  /** A replica loses its fence during the recovery that relies on it. Slow disks widen the window. */
   forgottenFences: {
     ...QUICK_FIVE,
     consumers: 0,
@@ -160,7 +160,7 @@ export const SCENARIOS = {
     faultEveryMs: 1800,
     restartMsMax: 20,
   },
-  /** Disks lose acknowledged entries, one disk at a time, while the writer dies. */
+  /** Disks lose acknowledged messages, one disk at a time, while the leader dies. */
   forgottenWrites: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -170,7 +170,7 @@ export const SCENARIOS = {
     faults: { forgetWrites: 6, killOne: 1, isolateWriter: 1 },
     faultEveryMs: 1500,
   },
-  /** Followers lag, while the writer and the only follower that kept up die. */
+  /** Followers lag, while the leader and the only in-sync follower die. */
   laggingReplicas: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -180,7 +180,7 @@ export const SCENARIOS = {
     faults: { forgetWrites: 6, killOne: 1, ambush: 1 },
     faultEveryMs: 800,
   },
-  /** Segments with only a few entries, and all kinds of faults. */
+  /** Segments with only a few messages, and all kinds of faults. */
   smallSegments: {
     maxSegmentEntries: 3,
     producers: 4,
@@ -188,7 +188,7 @@ export const SCENARIOS = {
     monitorCheckMs: 300,
     faultEveryMs: 400,
   },
-  /** Topics with different replication factors and durabilities. Clients send to several of them at once. */
+  /** Topics with different replication factors and durabilities. Clients write to several of them concurrently. */
   mixedTopics: {
     nodes: 4,
     lateNodes: 0,
@@ -213,17 +213,17 @@ export const SCENARIOS = {
     faultEveryMs: 2000,
     mustNotFail: true,
   },
-  /** More faults than the cluster survives. Acknowledged entries may be lost, but each loss must be reported. */
+  /** More faults than the cluster tolerates. Acknowledged messages may be lost, but each loss must be reported. */
   beyondPromise: {
     lateNodes: 0,
     replicationFactor: 3,
     durability: "none",
-    isBeyondPromise: true,
+    exceedsFaultTolerance: true,
     faults: { blackout: 3, crashAll: 2, crashOne: 3, killSome: 1, forgetWrites: 1, ambush: 1 },
     faultEveryMs: 700,
     restartMsMax: 300,
   },
-  /** Nodes are replaced again and again, and disks are lost. */
+  /** Nodes are replaced repeatedly, and disks are lost. */
   replacements: {
     nodes: 4,
     replicationFactor: 3,
@@ -232,7 +232,7 @@ export const SCENARIOS = {
     faultEveryMs: 800,
     restartMsMax: 1500,
   },
-  /** All machines lose power at the same time, and everything that was not synced. */
+  /** All machines lose power at the same time, and lose all unsynced writes. */
   blackouts: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -263,7 +263,7 @@ export const SCENARIOS = {
     faultEveryMs: 500,
     restartMsMax: 400,
   },
-  /** A topic is deleted and created again and again, while nodes that hold its old segments are down. */
+  /** A topic is repeatedly deleted and recreated, while nodes that hold its old segments are down. */
   recreations: {
     replicationFactor: 3,
     durability: "each",
@@ -277,7 +277,7 @@ export const SCENARIOS = {
     faults: { killOne: 3, crashOne: 3, partial: 2, isolate: 2, ambush: 2, pause: 2, blockRaft: 1 },
     faultEveryMs: 500,
   },
-  /** A topic with several partitions, of which two are used, and one without. */
+  /** A topic with several partitions, of which two are used, and a topic with a single partition. */
   partitions: {
     nodes: 4,
     replicationFactor: 3,
@@ -291,7 +291,7 @@ export const SCENARIOS = {
     thinkMsMax: 10,
     faultEveryMs: 500,
   },
-  /** Nodes that return lead nothing, and the others soon give them partitions. Few segments fill by themselves. */
+  /** Restarted nodes lead nothing, and leadership is soon rebalanced to them. Few segments reach their size limit. */
   balancedLeaders: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -308,7 +308,7 @@ export const SCENARIOS = {
     faultEveryMs: 1000,
     restartMsMax: 300,
   },
-  /** Kafka clients repeat batches after every fault. */
+  /** Kafka producers retry batches after every fault. */
   repetitions: {
     replicationFactor: 3,
     durability: "each",
@@ -332,7 +332,7 @@ export const SCENARIOS = {
     faultEveryMs: 400,
     restartMsMax: 400,
   },
-  /** Appends that a seal has cut off reach a replica while the next leader reads it. */
+  /** Appends beyond the sealed length reach a replica while the next leader reads it. */
   lateAppends: {
     nodes: 3,
     lateNodes: 0,
@@ -348,7 +348,7 @@ export const SCENARIOS = {
     faults: { lateAppends: 1 },
     faultEveryMs: 400,
   },
-  /** Kafka clients repeat batches, while others delete what they have sent. */
+  /** Kafka producers retry batches, while other clients delete their records. */
   deletedRecords: {
     replicationFactor: 3,
     durability: "each",
@@ -366,13 +366,15 @@ export const SCENARIOS = {
     faultEveryMs: 500,
     restartMsMax: 400,
   },
-  /** Members of a consumer group come and go, while its coordinator dies again and again. */
+  /** Members join and leave a consumer group, while its coordinator dies repeatedly. */
   groups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "classic" },
-  /** The same by the protocol of KIP-848. */
+  /** The same scenario with the KIP-848 group protocol. */
   consumerGroups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "consumer" },
-  /** A topic with few keys is compacted all the time (keyed_table.ts). Clocks are right, since tombstones go by them. */
+  /**
+   * A topic with few keys is compacted continuously (compaction_load.ts). No clock skew, because tombstones expire by time.
+   */
   compaction: COMPACTION_LOAD,
-  /** The same with fewer calls to the disk and in less time, so that thousands can be run. */
+  /** A short variant of the compaction scenario with fewer disk calls, for runs of thousands of seeds. */
   briefCompaction: {
     ...COMPACTION_LOAD,
     nodes: 3,
@@ -383,9 +385,9 @@ export const SCENARIOS = {
     faultEveryMs: 500,
     restartMsMax: 1000,
   },
-  /** Jobs copy in transactions, by both protocols, while leaders, the coordinator and the jobs' processes die. */
+  /** Jobs copy data with both transaction protocols, while leaders, the coordinator and the jobs' processes die. */
   transactions: TRANSACTION_LOAD,
-  /** The same in a quarter of the time, so that thousands can be run: few calls to the disk, and early rollovers. */
+  /** A variant of `transactions` for thousands of seeds: a quarter of the time, few disk calls, early rollovers. */
   briefTransactions: {
     ...TRANSACTION_LOAD,
     nodes: 3,
@@ -395,7 +397,7 @@ export const SCENARIOS = {
     faultPhaseMs: 1800,
     faultEveryMs: 350,
   },
-  /** Workers take jobs, and fail in all ways, while leaders die, stop and are cut off. */
+  /** Queue workers fail in every way, while leaders die, shut down and are isolated. */
   queues: {
     ...GROUP_LOAD,
     hasQueues: true,
@@ -411,7 +413,7 @@ export const SCENARIOS = {
     faultPhaseMs: 8000,
     faultEveryMs: 1200,
   },
-  /** Topics are trimmed all the time. */
+  /** Topics are trimmed continuously. */
   trims: {
     maxSegmentEntries: 6,
     producers: 4,
@@ -422,7 +424,7 @@ export const SCENARIOS = {
     monitorCheckMs: 300,
     faultEveryMs: 500,
   },
-  /** Topics keep little, and nobody else trims them. */
+  /** Topics have a short retention, and no client trims them. */
   retention: {
     topics: ["t", "u"],
     settings: ["retention_entries=30", "retention_entries=10 retention_ms=1500"],
@@ -435,7 +437,7 @@ export const SCENARIOS = {
     monitorCheckMs: 300,
     faultEveryMs: 500,
   },
-  /** Batches that need several messages between nodes. */
+  /** Batches that span several replication messages. */
   batches: {
     replicationFactor: 3,
     durability: "each",
@@ -455,7 +457,7 @@ export const SCENARIOS = {
     faultEveryMs: 300,
     restartMsMax: 800,
   },
-  /** Disks are full again and again, sometimes several at once. Each node has a reserve. */
+  /** Disks fill up repeatedly, sometimes several at a time. Each node has reserved space. */
   fullDisks: {
     replicationFactor: 3,
     durability: "each",
@@ -465,7 +467,7 @@ export const SCENARIOS = {
     faultEveryMs: 300,
     restartMsMax: 400,
   },
-  /** A disk fails or hangs while its process runs. The other nodes must do without it. */
+  /** A disk fails or hangs while its process runs. The other nodes must continue without it. */
   unusableDisks: {
     nodes: 4,
     lateNodes: 0,
@@ -475,7 +477,7 @@ export const SCENARIOS = {
     faultEveryMs: 800,
     restartMsMax: 400,
   },
-  /** Disks don't answer for some seconds. With two replicas, one such disk is enough to hold up a segment. */
+  /** Disks stall for some seconds. With two replicas, one stalled disk blocks a segment. */
   stalledDisks: {
     nodes: 4,
     lateNodes: 0,
@@ -485,7 +487,7 @@ export const SCENARIOS = {
     faultEveryMs: 1500,
     restartMsMax: 400,
   },
-  /** Nodes stop, and find no data files at the next start. At the one after that the files are back. */
+  /** Nodes stop, and their data files are missing at the next start. The files are back for the start after that. */
   absentFiles: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -494,7 +496,7 @@ export const SCENARIOS = {
     faultEveryMs: 600,
     restartMsMax: 200,
   },
-  /** Syncs fail, then a power loss takes what only the page cache had. */
+  /** Syncs fail, and then a power loss discards the data that was only in the page cache. */
   failingSyncs: {
     lateNodes: 0,
     durability: "each",
@@ -503,7 +505,7 @@ export const SCENARIOS = {
   },
 } as const satisfies Record<string, Readonly<Partial<Shape>>>;
 
-/** Scenarios that a seed never draws. */
+/** Scenarios that run only on request. A seed never selects them. */
 export const ON_DEMAND: ReadonlySet<string> = new Set([
   "absentFiles",
   "balancedLeaders",

@@ -37,7 +37,7 @@ const config: NodeConfig = {
   version: "test",
 };
 
-/** The only node of a cluster, on a slow disk, with its trace events. */
+/** Starts a single-node cluster on a slow disk, and collects its trace events. */
 async function startSingleNode() {
   const world = makeSimWorld();
   const { simClock: clock, simNetwork: network, random } = world;
@@ -54,21 +54,21 @@ async function startSingleNode() {
       segmentEvents: { emit: (event) => events.push(event) },
     }));
   const restart = () => {
-    drive.kill(); // ends the old process
+    drive.kill(); // kills the old process
     disk = drive.mount();
     return start();
   };
-  /** What another member of the cluster knows. */
+  /** The membership data that another node would have. */
   const membership = async () => {
     const bytes = await clock.settle(disk.readSmall("node.json"));
     const { clusterId, secret } = JSON.parse(new TextDecoder().decode(bytes!)) as Identity;
     return { clusterId: clusterId!, keys: keysOf(secret!) };
   };
   const node = await start();
-  /** Stops the node, and adds a command to its Raft log. */
+  /** Stops the node, and appends a command to its Raft log. */
   const addCommand = async (command: Uint8Array) => {
     await clock.settle(node.stop());
-    drive.kill(); // ends the old process
+    drive.kill(); // kills the old process
     const store = await clock.settle(openLogStore({ disk: drive.mount(), clock, random }));
     const raft = await clock.settle(RaftNode.open({
       id: 1,
@@ -87,7 +87,7 @@ async function startSingleNode() {
   return { world, clock, network, events, node, restart, membership, addCommand };
 }
 
-Deno.test("A restarted node answers for its replicas only after the cluster has registered its start", async () => {
+Deno.test("A restarted node serves replica RPCs only after the cluster has registered its start", async () => {
   const { clock, node, events, restart } = await startSingleNode();
   await clock.settle(node.stop());
   events.length = 0;
@@ -110,14 +110,14 @@ function registrationOf({ identity }: TestNode): Command {
   return { kind: "registerNode", id, incarnation, nodeEpoch, ...raft, ...client };
 }
 
-Deno.test("A removed node disconnects other nodes before it has answered its clients", async () => {
+Deno.test("A removed node disconnects from its peers before it responds to its clients", async () => {
   const { world, clock, network, membership, addCommand, restart } = await startSingleNode();
   let code: RejectionCode = RejectionCode.notNow;
   const refuser = await startPeer(world, 9, {
     ...await membership(),
     admit: (_hello, side) => side === "incoming" ? { reject: "removed", code } : { ok: true },
   });
-  // Only a registered node can tell another one that it was removed.
+  // Only a registered node can notify another node of its removal.
   await addCommand(encodeCommand(registrationOf(refuser), METADATA_FORMAT));
   const node = await restart();
   const client = await clock.settle(SimClient.connect({ clock, network }, "client", HOST));
@@ -139,16 +139,16 @@ Deno.test("A removed node disconnects other nodes before it has answered its cli
   client.close();
 });
 
-/** A command of a later version. */
+/** A command from a newer version. */
 const NEWER_COMMAND = new Uint8Array([METADATA_FORMAT + 1]);
 
-Deno.test("A node that can't read the metadata ends and asks for an upgrade", async () => {
+Deno.test("A node that cannot decode the metadata exits and requests an upgrade", async () => {
   const { addCommand, restart } = await startSingleNode();
   await addCommand(NEWER_COMMAND);
-  await assert.rejects(restart(), /this build reads .*: upgrade this node/);
+  await assert.rejects(restart(), /this build supports .*: upgrade this node/);
 });
 
-Deno.test("A metadata command that can't be decoded is rejected before it is in Raft's log", async () => {
+Deno.test("A metadata command that cannot be decoded is rejected before it enters the Raft log", async () => {
   const { world, clock, network, membership, addCommand, restart } = await startSingleNode();
   const other = await startPeer(world, 9, await membership());
   await addCommand(encodeCommand(registrationOf(other), METADATA_FORMAT));
@@ -156,7 +156,7 @@ Deno.test("A metadata command that can't be decoded is rejected before it is in 
   other.peers.setAddress(1, { host: HOST, port: RAFT_PORT });
   await clock.runUntil(() => other.peers.isConnected(1), { maxMs: 1000 });
   const proposal = METADATA_RPC.propose.call(other.peers, 1, NEWER_COMMAND, { timeoutMs: 1000 });
-  await assert.rejects(clock.settle(proposal), /metadata command has format/);
+  await assert.rejects(clock.settle(proposal), /metadata command has version/);
   const client = await clock.settle(SimClient.connect({ clock, network }, "client", HOST));
   assert.equal(await clock.settle(client.ask((out) => out.addCommand("REGISTER t"))), "OK");
   client.close();

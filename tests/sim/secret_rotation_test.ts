@@ -1,5 +1,5 @@
 /**
- * Rotation of the nodes' secret, in whole clusters.
+ * Tests the rotation of the cluster secret in simulated clusters.
  *
  * @module
  */
@@ -36,7 +36,7 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
     wait,
     generationAt,
     rotate: (host?: string) => administer((broker) => broker.rotateSecret(), host),
-    /** Kills the node, and returns what is on its disk. */
+    /** Kills the node, and returns the credentials on its disk. */
     stealDisk: async (machine: Machine): Promise<Identity> => {
       await wait(500);
       machine.kill();
@@ -46,7 +46,7 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
     },
     untilAllHave: (generation: number, some = machines) =>
       until(() => some.every((machine) => generationAt(machine) === generation)),
-    /** Connects to node 1 as an unknown member, or as a new node with a token. Rejects if that is refused. */
+    /** Connects to node 1 as an unknown member, or as a new node with a token. Rejects if node 1 denies access. */
     intrude: async (
       { clusterId, secret }: Identity,
       how: "secret" | "token",
@@ -100,7 +100,7 @@ function canRead(rotation: Uint8Array, disk: Identity, generation = 0): boolean 
   return openRotation(rotation, { generation, secret: disk.secret!, privateKeys }) !== null;
 }
 
-Deno.test("The disk of a removed node, and its tokens, give no access", async () => {
+Deno.test("Neither the disk nor the tokens of a removed node grant access", async () => {
   const { finish, intrude, machines, removeNode, stealDisk, until, untilAllHave } = await setUp(
     "removed",
   );
@@ -122,7 +122,7 @@ Deno.test("The disk of a removed node, and its tokens, give no access", async ()
   finish();
 });
 
-Deno.test("A rotation closes the connections of the old secret's holder, and none between members", async () => {
+Deno.test("A rotation closes the connections that use the old secret, but none between members", async () => {
   let handshakes = 0;
   const onBytes = (_: Machine, remote: string, bytes: Uint8Array) => {
     if (remote.startsWith("n") && new TextDecoder().decode(bytes).includes("WALN")) handshakes++;
@@ -145,12 +145,12 @@ Deno.test("A rotation closes the connections of the old secret's holder, and non
   assert.deepEqual(await rotate("n2"), { generation: 1, unreachableNodes: [] });
   await wait(2 * CONFIRM_TIMEOUT_MS);
   assert.deepEqual({ isClosed, handshakes }, { isClosed: true, handshakes: 0 });
-  // The disk is an older copy of a member, which has made another key pair since.
+  // The disk is an old copy from a member that has since generated a new key pair.
   assert.equal(canRead(machines[0]!.node!.inspect().metadata.secret.rotation, disk), false);
   finish();
 });
 
-Deno.test("A node that was down during rotations gets the secret from the one node that is left", async () => {
+Deno.test("A node that was down during rotations gets the secret from the only remaining node", async () => {
   const { connect, finish, machines, rotate, until, untilAllHave, wait } = await setUp("down");
   const [first, second, third] = machines as [Machine, Machine, Machine];
   await wait(500);
@@ -161,7 +161,7 @@ Deno.test("A node that was down during rotations gets the secret from the one no
   await wait(500);
   first.crash();
   second.crash();
-  // Each start without a majority must keep the key that the rotations are encrypted for.
+  // Each start without a quorum must keep the key for which the rotations are encrypted.
   for (let starts = 0; starts < 3; starts++) {
     third.start();
     await wait(1000);
@@ -174,7 +174,7 @@ Deno.test("A node that was down during rotations gets the secret from the one no
   finish();
 });
 
-Deno.test("A cluster survives the loss of power at any moment of a rotation", async () => {
+Deno.test("A cluster survives a power loss at any point during a rotation", async () => {
   const { clock, finish, machines, rotate, until, wait } = await setUp("crashes", {
     diskLatencyMs: { min: 0.5, max: 1 },
   });
@@ -193,7 +193,7 @@ Deno.test("A cluster survives the loss of power at any moment of a rotation", as
   finish();
 });
 
-Deno.test("No node sends the secret, in a join or in a rotation", async () => {
+Deno.test("No node sends the secret during a join or a rotation", async () => {
   let sent = "";
   const onBytes = (_: Machine, _remote: string, bytes: Uint8Array) => {
     sent += new TextDecoder("latin1").decode(bytes);

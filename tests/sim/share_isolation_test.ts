@@ -6,7 +6,7 @@ import { ShareConsumer, type ShareJob } from "./queues/share_consumer.ts";
 
 const JOBS = 24;
 const IDLE_MS = 3000;
-/** Times that a handler takes, in turn, milliseconds. Prefetched jobs arrive before or after it ends. */
+/** Handler durations in milliseconds, used round-robin. Prefetched messages arrive before or after a handler ends. */
 const HANDLER_MS = [20, 0, 3, 150, 1, 0, 60];
 
 async function withJobs(seed: string, { nodes = 1, partitions = 1 }) {
@@ -25,7 +25,7 @@ async function withJobs(seed: string, { nodes = 1, partitions = 1 }) {
   return { ...cluster, add };
 }
 
-/** Restarts a prefetching consumer that the poison jobs crash. Checks that only those die. */
+/** Restarts a prefetching consumer that poison messages crash. Checks that only those are dead-lettered. */
 async function checkCrashes(
   shape: { nodes?: number; partitions?: number },
   isPoison: (job: ShareJob) => boolean,
@@ -62,23 +62,23 @@ async function checkCrashes(
   }
 }
 
-Deno.test("A job that crashes a prefetching share consumer dies alone", async () => {
+Deno.test("A message that crashes a prefetching share consumer is the only one dead-lettered", async () => {
   await checkCrashes({}, ({ offset }) => offset === 10);
 });
 
-Deno.test("A job that crashes a share consumer with sessions at three nodes dies alone", async () => {
+Deno.test("A message that crashes a share consumer with sessions on three nodes is the only one dead-lettered", async () => {
   await checkCrashes(
     { nodes: 3, partitions: 3 },
     ({ offset, partition }) => partition === 0 && offset === 2,
   );
 });
 
-Deno.test("Several jobs that crash a share consumer kill no other job", async () => {
+Deno.test("Several poison messages for a share consumer cause no other message to be dead-lettered", async () => {
   await checkCrashes({ nodes: 3, partitions: 6 }, ({ offset, partition }) => offset === partition);
 });
 
 for (const nodes of [1, 3]) {
-  Deno.test(`A share consumer that always has jobs gets a last attempt, alone (${nodes} nodes)`, async () => {
+  Deno.test(`A share consumer that always has messages still gets a last attempt, in isolation (${nodes} nodes)`, async () => {
     const cluster = await withJobs("never idle", { nodes, partitions: 3 });
     const { add, configure, finish, wait } = cluster;
     await configure("share.delivery.count.limit", "2");

@@ -1,6 +1,6 @@
 /**
- * Simulates a whole cluster from one seed: real nodes on simulated machines, with clients and faults. Then the faults
- * end, and everything must work again within a time limit. At the end all results are compared.
+ * Simulates a complete cluster from one seed: real nodes on simulated machines, with clients and faults. After the
+ * faults end, the cluster must recover within a deadline. Finally, all results are checked against the history.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { type BucketScenarioName, isBucketScenario, simulateBucket } from "./buc
 import { GroundTruth } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
-import { KeyedTable, TABLE_TOPIC } from "./keyed_table.ts";
+import { CompactionLoad, TABLE_TOPIC } from "./compaction_load.ts";
 import { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 import { noLosses } from "./reported_losses.ts";
@@ -50,100 +50,100 @@ import { Workload } from "./workload.ts";
 import { simulateZoneOutages } from "./zone_outages.ts";
 import { type Load, type LoadName, loadsOf } from "./loads.ts";
 
-/** Simulated time for a cluster to form. */
+/** Timeout for the cluster to form, in simulated time. */
 const FORM_MS_MAX = 60_000;
 /** After the faults, every node must accept every request within this simulated time. */
 const RECOVERY_MS_MAX = 20_000;
 /** After the faults, all sealed replicas must be complete within this simulated time. */
 const WHOLE_MS_MAX = 30_000;
-/** After the faults, a group must consume all partitions. A member that died just before is removed after 45 s. */
+/** Timeout for a group to consume all partitions after the faults. A member that just died is removed after 45 s. */
 const GROUP_MS_MAX = 60_000;
 const DRAIN_MS_MAX = 60_000;
-/** Enough to read a few thousand entries one by one on a slow network. */
+/** Long enough to read a few thousand messages one by one on a slow network. */
 const READ_MS_MAX = 180_000;
-/** After the faults, trimmed and deleted segments must be gone from all disks within this simulated time. */
+/** After the faults, trimmed and deleted segments must be removed from all disks within this simulated time. */
 const CLEAN_UP_MS_MAX = 60_000;
 /** After the faults, a node must be replaced within this simulated time. */
 const OPERATOR_MS_MAX = 120_000;
-/** How often the nodes' metadata is compared. */
+/** Interval between two comparisons of the nodes' metadata. */
 const CHECK_MS = 25;
 /** Time between two checks of replicas that may be corrupt. */
 const SCRUB_MS = 500;
-/** Time between two attempts to append an entry. */
+/** Backoff between two attempts to append a message. */
 const RETRY_MS = 20;
 const PROBLEMS_SHOWN_MAX = 8;
-/** A simulation with so many events never ends, and fails. The longest normal one has a fiftieth of that. */
+/** A simulation fails as endless after this many events. The longest normal run has 1/50 of that. */
 const STEPS_MAX = 5_000_000;
 
-/** A scenario with one frequent kind of fault, one that is crashed at the step which the seed names, one with a bucket, or with zones. */
+/** The name of a scenario: one with a frequent fault, a crash at every step, a bucket, or zone outages. */
 export type ScenarioName =
   | FaultScenarioName
   | CrashScenarioName
   | BucketScenarioName
   | "zoneOutages";
 
-/** What to simulate. */
+/** Options of {@link simulate}. */
 export interface SimOptions {
   seed: number | string;
-  /** The scenario. `null`: the seed draws one. */
+  /** The scenario. If `null`, the seed selects one. */
   scenario?: ScenarioName | null;
   /** Called with a line for every event. */
   onLine?: (line: string) => void;
   /**
-   * What happens at a step that violates the specification. `fails`: the simulation ends and the seed fails. `noted`:
-   * the simulation goes on, to see whether the other checks find the bug, too.
+   * How to handle a step that violates the specification. `fails` ends the simulation and fails the seed. `noted`
+   * continues, to test whether the other checks also find the bug.
    */
   refusals?: "fails" | "noted";
   /** Called with the nodes' trace events. */
   onSpecEvent?: (event: TraceEvent) => void;
 }
 
-/** The result of a simulation. One with a bucket lacks most of the counts. */
+/** The result of a simulation. Scenarios with a bucket omit most of the counts. */
 export interface SimResult {
   seed: number | string;
-  /** Everything that went wrong. Empty if the seed succeeded. */
+  /** All violations. Empty if the seed passed. */
   problems: string[];
-  /** The first step that violates the specification. `null`: none. */
+  /** The first step that violates the specification, or `null`. */
   refusal: string | null;
-  /** A hash of everything that happened. The same seed always has the same digest. */
+  /** A hash of all events. The same seed always has the same digest. */
   digest: string;
   simulatedMs: number;
   recoveryMs?: number;
   puts?: number;
   acknowledged: number;
   taken?: number;
-  /** How many Fetch responses had entries. */
+  /** Number of Fetch responses with messages. */
   fetched?: number;
   batches?: number;
-  /** How many batches of idempotent producers were acknowledged. */
+  /** Number of acknowledged batches of idempotent producers. */
   idempotentBatches?: number;
-  /** How many offset commits of group members were acknowledged. */
+  /** Number of acknowledged offset commits of group members. */
   groupCommits?: number;
-  /** How many transactions were committed. */
+  /** Number of committed transactions. */
   transactions?: number;
-  /** How many jobs were accepted. */
+  /** Number of accepted queue messages. */
   commits?: number;
   sealed?: number;
-  /** How many segments were trimmed. */
+  /** Number of trimmed segments. */
   trimmed: number;
-  /** How often compaction has replaced segments. */
+  /** Number of times that compaction has replaced segments. */
   swaps: number;
-  /** How many topics were deleted. */
+  /** Number of deleted topics. */
   deleted: number;
-  /** How many seals report a possible loss. */
+  /** Number of seals that report possible data loss. */
   alarms?: number;
-  /** How many acknowledged entries are lost, as a seal reports. Always 0 if the cluster must survive the faults. */
+  /** Number of acknowledged messages that were lost and reported. Always 0 if the cluster must tolerate the faults. */
   lost?: number;
   faults: Record<string, number>;
-  /** Its own counts. */
+  /** Scenario-specific coverage counters. */
   reached?: Record<string, number>;
-  /** The number of steps, in a scenario that is crashed at every step. */
+  /** The number of steps in a crash-at-every-step scenario. */
   steps?: number;
   /** The last lines of the transcript. */
   lines: readonly string[];
 }
 
-/** Runs one seed to its end. It doesn't reject if a node does something wrong: see {@link SimResult.problems}. */
+/** Runs one seed to completion. Violations are returned in {@link SimResult.problems}, not thrown. */
 export async function simulate(options: SimOptions): Promise<SimResult> {
   const { scenario } = options;
   if (scenario && isBucketScenario(scenario)) return await simulateBucket(scenario, options);
@@ -163,9 +163,9 @@ export async function simulate(options: SimOptions): Promise<SimResult> {
   }
 }
 
-/** Ends a simulation that has already failed. */
-class GivenUpError extends Error {
-  override readonly name = "GivenUpError";
+/** Aborts a simulation that has already failed. */
+class SimulationAbortedError extends Error {
+  override readonly name = "SimulationAbortedError";
 }
 
 class Simulation {
@@ -182,7 +182,7 @@ class Simulation {
   readonly #workload: Workload;
   readonly #kafkaProducers: KafkaProducers;
   readonly #groupMembers: GroupMembers;
-  readonly #table: KeyedTable | null;
+  readonly #table: CompactionLoad | null;
   readonly #transactions: TransactionLoad | null;
   readonly #queues: QueueLoad | null;
   readonly #topicAdmin: TopicAdmin;
@@ -257,7 +257,7 @@ class Simulation {
     this.#workload = new Workload({
       ...of,
       random: random.fork("load"),
-      bornAt: (host, topic) => this.#bornAt(host, topic),
+      topicEpochAt: (host, topic) => this.#topicEpochAt(host, topic),
       isUp: (host) => this.#isUp(host),
       onError: (message) => shape.mustNotFail && this.fail(message),
     });
@@ -286,9 +286,13 @@ class Simulation {
       onFailure,
     });
     const { tombstoneMs } = shape;
-    this.#table = tombstoneMs === null
-      ? null
-      : new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth, tombstoneMs });
+    this.#table = tombstoneMs === null ? null : new CompactionLoad({
+      ...of,
+      random: random.fork("table"),
+      machines,
+      groundTruth,
+      tombstoneMs,
+    });
     const onResponse = (name: string, text: string) => transcript.add(name, text);
     this.#transactions = loads.transactions.clients > 0
       ? new TransactionLoad(
@@ -331,7 +335,7 @@ class Simulation {
     try {
       await this.#phases();
     } catch (error) {
-      if (!(error instanceof GivenUpError)) {
+      if (!(error instanceof SimulationAbortedError)) {
         this.fail(`uncaught at ${this.#clock.nowMs().toFixed(0)} ms: ${(error as Error).stack}`);
       }
     }
@@ -437,7 +441,7 @@ class Simulation {
     if (this.#shape.isEmptied) await this.#empty();
   }
 
-  /** Stops each kind of Kafka client when it has succeeded again. `endedMs`: when the faults ended. */
+  /** Stops each kind of Kafka client after its next success. `endedMs` is the time at which the faults ended. */
   async #endKafkaClients(endedMs: number): Promise<void> {
     const { groupMembers, kafkaProducers } = this.#loads, transactions = this.#transactions;
     if (kafkaProducers.clients > 0) {
@@ -468,7 +472,7 @@ class Simulation {
     await this.#settle("committed messages are read", checked, READ_MS_MAX);
   }
 
-  /** Starts all nodes, waits until they know each other, and registers the topics. */
+  /** Starts all nodes, waits until the cluster has formed, and creates the topics. */
   async #form(): Promise<void> {
     const first = this.#machines.slice(0, Math.max(1, this.#shape.nodes - this.#shape.lateNodes));
     for (const machine of first) machine.start();
@@ -496,19 +500,19 @@ class Simulation {
     });
   }
 
-  /** Appends an entry to each topic through each of the nodes. */
+  /** Appends a message to each topic through each node. */
   async #acceptAll(machines: readonly Machine[]): Promise<void> {
     const clients = { clock: this.#clock, network: this.#network, workload: this.#workload };
     for (const { host, refusal, state } of machines) {
       if (state === "refused") {
         this.fail(`${host} is refused: ${refusal}`);
-        throw new GivenUpError();
+        throw new SimulationAbortedError();
       }
       for (const topic of this.#shape.topics) await appendOne(clients, { host, topic });
     }
   }
 
-  /** Reads all replicas on corrupt disks again and again, until all of them are repaired. */
+  /** Reads all replicas on corrupt disks repeatedly, until all of them are repaired. */
   async #scrub(): Promise<void> {
     for (const machine of this.#machines.filter(({ isCorrupt }) => isCorrupt)) {
       for (;;) {
@@ -534,7 +538,7 @@ class Simulation {
         seen: ofTopic(seen),
         takes: ofTopic(takes),
         left: { firstOffset, entries },
-        losses: this.#shape.isBeyondPromise ? this.#metadata.lossesOf(name) : noLosses(),
+        losses: this.#shape.exceedsFaultTolerance ? this.#metadata.lossesOf(name) : noLosses(),
       });
       this.#lost += report.lost;
       for (const problem of [...problems, ...report.problems].slice(0, PROBLEMS_SHOWN_MAX)) {
@@ -560,13 +564,13 @@ class Simulation {
     return this.#readUntrimmed(name, async (partition) => {
       const firstOffset = logStartOffsetOf(partition);
       const { entries, ...rest } = await readTopic(this.#machines, partition);
-      // The first ones can be deleted, and still be in their segment.
+      // The first messages can be below the log start offset, but still in their segment.
       const hidden = firstOffset - partition.segments[0]!.baseOffset;
       return { ...rest, entries: entries.slice(hidden), firstOffset };
     });
   }
 
-  /** Reads a partition from its replicas. Starts again if it is trimmed meanwhile. */
+  /** Reads a partition from its replicas. Restarts the read if the partition is trimmed in the meantime. */
   async #readUntrimmed<T>(
     name: string,
     read: (partition: PartitionInfo) => Promise<T>,
@@ -574,7 +578,7 @@ class Simulation {
     for (;; await sleep(this.#clock, 20)) {
       const partition = this.#groundTruth.state.partitions.get(name);
       if (partition === undefined) throw new Error(`partition ${name} does not exist`);
-      // Works on a copy, since the segment can be sealed at any time. The copy follows moves, which may go on for long.
+      // Uses a copy, because the segment can be sealed at any time. The copy tracks replica moves, which may take long.
       const asItIs = {
         ...partition,
         segments: partition.segments.map((segment) => ({
@@ -597,7 +601,7 @@ class Simulation {
     }
   }
 
-  /** Finds a trimmed or deleted segment, or different metadata, on any node. `null`: there is none. */
+  /** Returns a leftover segment or diverging metadata on any node, or `null`. */
   #findLeftovers(): string | null {
     const { state } = this.#groundTruth;
     return findLeftover(this.#machines, state) ?? findOtherMetadata(this.#machines, state);
@@ -630,14 +634,14 @@ class Simulation {
       knownHighWatermarks: this.#knownHighWatermarks,
       machines: this.#machines,
       workload: this.#workload,
-      bornAt: (host, topic) => this.#bornAt(host, topic),
+      topicEpochAt: (host, topic) => this.#topicEpochAt(host, topic),
       isUp: (host) => this.#isUp(host),
       onFailure: (message) => this.fail(message),
     });
   }
 
-  /** The life of a topic that the node on that host knows. 0 if no node runs there. */
-  #bornAt(host: string, topic: string): number {
+  /** Returns the topic epoch in the metadata of the node on that host, or 0 if the node is down. */
+  #topicEpochAt(host: string, topic: string): number {
     const node = this.#machines.find((machine) => machine.host === host)?.node;
     const metadata = node?.inspect().metadata;
     return metadata?.topicEpochOf(topic) ?? 0;
@@ -654,7 +658,7 @@ class Simulation {
     this.#groundTruth.onEvent(event);
     this.#table?.onEvent(event);
     this.#queues?.onEvent(event);
-    // The specification has no corrupt disks.
+    // The specification doesn't model corrupt disks.
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
     const refusal = this.#conformance.accept(event);
     if (refusal === null) return;
@@ -662,13 +666,13 @@ class Simulation {
     if (this.#refusals === "fails") this.fail(this.#refusal);
   }
 
-  /** The same with spec/Transactions.tla. */
+  /** Checks every append against spec/Transactions.tla. */
   #onAppend(event: AppendEvent): void {
     if (this.#problems.length > 0 || this.#refusal !== null || this.#nemesis.hasCorrupted) return;
     try {
       this.#refusal = this.#transactionRules.accept(event);
     } catch (error) {
-      // The node would take it for a failed append.
+      // The node would treat an exception as a failed append.
       return this.fail(`the records of an append can't be read: ${(error as Error).stack}`);
     }
     if (this.#refusal !== null && this.#refusals === "fails") this.fail(this.#refusal);
@@ -678,7 +682,7 @@ class Simulation {
     const to = this.#machines.find(({ host }) => remote.startsWith(`${host}:`));
     const frames = to ? framesIn(bytes) : null;
     if (!to || frames === null) return bytes;
-    this.#steps?.onStep(machine, frames.map(({ method }) => method ?? "answer").join(" "));
+    this.#steps?.onStep(machine, frames.map(({ method }) => method ?? "response").join(" "));
     const passing = frames.filter(({ method }) =>
       method === null || this.#nemesis.onMessage(method, machine, to)
     );
@@ -692,17 +696,19 @@ class Simulation {
   ): Promise<void> {
     try {
       await this.#clock.runUntil(() => this.#problems.length > 0 || condition(), { maxMs });
-      if (this.#problems.length > 0) throw new GivenUpError();
+      if (this.#problems.length > 0) throw new SimulationAbortedError();
     } catch (error) {
       this.#giveUp(what, maxMs, error);
     }
   }
 
-  /** Runs until `work` is done or something has failed. */
+  /** Runs until `work` completes or the simulation fails. */
   async #settle(what: string, work: Promise<void>, maxMs: number): Promise<void> {
     let isDone = false;
     const done = work.then(() => isDone = true, (error) => {
-      if (!(error instanceof GivenUpError)) this.fail(`uncaught in "${what}": ${error.stack}`);
+      if (!(error instanceof SimulationAbortedError)) {
+        this.fail(`uncaught in "${what}": ${error.stack}`);
+      }
     });
     await this.#until(what, () => isDone, maxMs);
     await done;
@@ -712,16 +718,16 @@ class Simulation {
     if (!(error instanceof SimStalledError)) throw error;
     const text = typeof what === "string" ? what : what();
     this.fail(`not within ${maxMs} ms of simulated time: ${text} (${error.message})`);
-    throw new GivenUpError();
+    throw new SimulationAbortedError();
   }
 }
 
-/** The number of partitions of the topic that the group and the transactions share. Each one costs time at each failover. */
+/** Number of partitions of the topic that the group and the transactions share. Each adds time to every failover. */
 function copiesPartitionsOf({ groupMembers, transactions }: Record<LoadName, Load>): number {
   return groupMembers.isBackground && transactions.isBackground ? 2 : 3;
 }
 
-/** Appends an entry to a topic through one node. Retries until the node accepts it. */
+/** Appends a message to a topic through one node. Retries until the node accepts it. */
 async function appendOne(
   parts: { clock: SimClock; network: SimNetwork; workload: Workload },
   { host, topic }: { host: string; topic: string },
@@ -734,7 +740,7 @@ async function appendOne(
       client.close();
       if (outcome === "ok") return;
     } catch {
-      // The node doesn't run yet.
+      // The node is not up yet.
     }
     await sleep(parts.clock, RETRY_MS);
   }

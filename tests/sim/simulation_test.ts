@@ -11,19 +11,19 @@ import { CRASH_SCENARIOS, type CrashScenarioName } from "./crash_steps.ts";
 import { type FaultScenarioName, SCENARIOS } from "./scenarios.ts";
 import { type ScenarioName, simulate } from "./simulation.ts";
 
-/** Seeds per range. The time limit is checked after each range. */
+/** Seeds per range. The deadline is checked after each range. */
 const RANGE_SEEDS = 2;
-/** How many seeds the test runs at most. To run more: `deno task sim --seeds 1..100000 --workers 2`. */
+/** Maximum number of seeds. To run more: `deno task sim --seeds 1..100000 --workers 2`. */
 const SEEDS_MAX = 2000;
-/** How many seeds of each scenario the test runs at most. */
+/** Maximum number of seeds per scenario. */
 const SCENARIO_SEEDS_MAX = 15;
-/** So many seeds with more faults than a cluster can survive are enough to lose something. */
+/** Number of seeds with excessive faults that is sufficient to cause data loss. */
 const LOSING_SEEDS = 6;
-/** These seeds of `aging` have each kind of its work. */
+/** Number of `aging` seeds that is sufficient to cover each kind of background work. */
 const AGING_SEEDS = 12;
 /** The number of processes. */
 const WORKERS = 2;
-/** A scenario that is crashed at every step has at least so many steps. With fewer it doesn't do what it should. */
+/** Minimum number of steps of a crash-at-every-step scenario. Fewer steps mean that the scenario is broken. */
 const STEPS_MIN = 80;
 const FAILURES_SHOWN_MAX = 10;
 
@@ -49,7 +49,7 @@ function rangesOf(
   return ranges;
 }
 
-/** Runs as many ranges as there is time for. All seeds must succeed. */
+/** Runs ranges until the deadline. All seeds must pass. */
 async function mustHold(
   ranges: readonly SeedRange[],
   budget: Omit<TimeBudget, "what">,
@@ -71,13 +71,13 @@ async function mustHold(
   return report;
 }
 
-Deno.test("Simulated clusters keep every promise under faults, and recover from them", async () => {
+Deno.test("Simulated clusters uphold all guarantees under faults, and recover from them", async () => {
   const ranges = rangesOf(null, { to: SEEDS_MAX });
   const { seeds, totals } = await mustHold(ranges, { atLeast: WORKERS, seconds: 20 });
   assert.ok(totals.acknowledged! > 100 * seeds, `only ${totals.acknowledged} were acknowledged`);
 });
 
-Deno.test("Simulated clusters keep every promise where one kind of fault is frequent", async () => {
+Deno.test("Simulated clusters uphold all guarantees when one kind of fault is frequent", async () => {
   const scenarios = (Object.keys(SCENARIOS) as FaultScenarioName[]).filter((scenario) =>
     scenario !== "beyondPromise"
   );
@@ -89,13 +89,13 @@ Deno.test("Simulated clusters keep every promise where one kind of fault is freq
   await mustHold([...ranges, ...more], { atLeast: scenarios.length, seconds: 10 });
 });
 
-Deno.test("Simulated clusters with more faults than they can survive report every loss", async () => {
+Deno.test("Simulated clusters report every data loss when faults exceed their tolerance", async () => {
   const ranges = rangesOf("beyondPromise", { to: LOSING_SEEDS });
   const { totals } = await mustHold(ranges, { atLeast: ranges.length, seconds: 0 });
   assert.ok(totals.lost! > 0, "something was lost, and reported");
 });
 
-Deno.test("Simulated clusters come back from their bucket, as of any moment", async () => {
+Deno.test("Simulated clusters can be restored to any restore point", async () => {
   const ranges = [
     { from: 1, to: 1, scenario: "bucket" as const },
     ...rangesOf("briefBucket", { to: SEEDS_MAX }),
@@ -108,7 +108,7 @@ Deno.test("Simulated clusters come back from their bucket, as of any moment", as
   }
 });
 
-Deno.test("Simulated clusters keep every promise through moves, folds, power cuts and restores", async () => {
+Deno.test("Simulated clusters uphold all guarantees through moves, folds, power losses and restores", async () => {
   const ranges = [{ from: 1, to: AGING_SEEDS, scenario: "aging" as const }];
   const { totals } = await mustHold(ranges, { atLeast: 1, seconds: 0 });
   assert.ok(totals.seedsWithAll! >= AGING_SEEDS / 2, `only ${totals.seedsWithAll} have all four`);
@@ -117,7 +117,7 @@ Deno.test("Simulated clusters keep every promise through moves, folds, power cut
   }
 });
 
-Deno.test("Simulated clusters survive the outage of one zone after the other", async () => {
+Deno.test("Simulated clusters survive consecutive zone outages", async () => {
   await mustHold(rangesOf("zoneOutages", { to: SEEDS_MAX }), { atLeast: 4, seconds: 3 });
 });
 

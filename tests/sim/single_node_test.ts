@@ -67,14 +67,14 @@ function callsOf({ clock, network, machine }: ReturnType<typeof makeMachine>) {
   };
   const ask = async (text: string) => {
     const client = await run(SimClient.connect({ clock, network }, "client", machine.host));
-    const answer = await run(client.ask((out) => out.addCommand(text)));
+    const response = await run(client.ask((out) => out.addCommand(text)));
     client.close();
-    return answer;
+    return response;
   };
   return { start, ask };
 }
 
-Deno.test("A segment's only replica reports lost entries after a power loss, and the topic continues in the next segment", async () => {
+Deno.test("A segment's only replica reports data loss after a power loss, and the topic continues in the next segment", async () => {
   const world = makeMachine();
   const { machine, failures } = world;
   const { start, ask } = callsOf(world);
@@ -90,7 +90,7 @@ Deno.test("A segment's only replica reports lost entries after a power loss, and
   machine.kill();
 });
 
-Deno.test("A topic continues in its next segment when the last move of its cursor is corrupt", async () => {
+Deno.test("A topic continues in its next segment if its last shared cursor record is corrupt", async () => {
   const world = makeMachine();
   const { clock, machine } = world;
   const { start, ask } = callsOf(world);
@@ -101,15 +101,15 @@ Deno.test("A topic continues in its next segment when the last move of its curso
   machine.stop();
   await clock.runUntil(() => machine.state === "off", { maxMs: STEP_MS_MAX });
   const corruption = new DiskCorruption(new SeededRandom("a lone disk"));
-  assert.ok(corruption.flipIn(machine, new TextEncoder().encode("value 3"))); // in the same frame as the move
+  assert.ok(corruption.flipIn(machine, new TextEncoder().encode("value 3"))); // in the same frame as the cursor record
   await start();
-  // The node notices it when it opens the segment, and tries again when the monitor runs.
+  // The node detects the corruption when it opens the segment, and retries when the monitor runs.
   await clock.runFor(2 * MONITOR_CHECK_MS);
   assert.equal(await ask("PUT t after"), "OK");
   machine.kill();
 });
 
-// The page cache still has it, and may have written it. The restart looks for it on the disk only.
+// The page cache still has the message, and may have flushed it. The restart checks only the disk.
 Deno.test("A message whose sync failed has an unknown outcome", async () => {
   const world = makeMachine();
   const { clock, machine } = world;
@@ -117,14 +117,14 @@ Deno.test("A message whose sync failed has an unknown outcome", async () => {
   await start();
   await ask("REGISTER t fsync=each");
   assert.equal(await ask("PUT t first"), "OK");
-  await clock.runFor(SETTLE_MS); // what else was written is synced meanwhile
+  await clock.runFor(SETTLE_MS); // earlier writes are synced in the meantime
   machine.isDiskFaulty = true;
   machine.drive.fail({ op: "sync", code: "Io" });
   assert.match(await ask("PUT t value"), /^ERR outcome unknown: /);
   assert.match(await ask("PUT t another"), /^ERR unavailable: storage failed: /);
   assert.match(
     (await clock.settle(machine.node!.broker.status())).storageFailure!,
-    /takes no more appends/,
+    /has failed and rejects appends/,
   );
   machine.kill();
   await start();

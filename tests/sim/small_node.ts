@@ -52,7 +52,7 @@ export class SmallNode {
       disk: new SimDrive({ clock, random }).mount(),
       logger: silentLogger,
     }));
-    // Not over HTTP: a client's share of this node is smaller than the largest topic.
+    // Not over HTTP, because a client's memory share on this node is too small for the largest topic.
     const spec = { partitions, settings: { "cleanup.policy": "compact" } };
     small.topicId = (await clock.settle(small.node.broker.createTopic("busy", spec))).topicId;
     // The first request loads modules, and simulated time doesn't wait for that.
@@ -64,7 +64,7 @@ export class SmallNode {
     await this.clock.settle(this.node.broker.openAppends().append("busy", batch));
   }
 
-  /** The shares that requests reserve. */
+  /** The memory shares from which requests reserve. */
   get requestShares(): ShareReport[] {
     return this.node.inspect().memory.shares.filter(({ share }) =>
       /^(long_|request_|responses)/.test(share)
@@ -76,7 +76,7 @@ export class SmallNode {
     return this.requestShares.some(({ waiting }) => waiting > 0);
   }
 
-  /** Checks that no request has left a reservation behind, and stops the node. */
+  /** Checks that no request has leaked a reservation, and stops the node. */
   async finish(): Promise<void> {
     await this.clock.runFor(61_000);
     const shares = this.requestShares;

@@ -4,7 +4,7 @@ import { startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 
 const PAUSE_MS = 10;
 
-Deno.test("A partitioned leader never reports an end after other nodes have taken over the topic", async () => {
+Deno.test("An isolated leader never reports a stale high watermark after a failover", async () => {
   const { ask, clock, connect, connectKafka, machines, network } = await startedCluster(
     "cut-off leader",
   );
@@ -24,7 +24,7 @@ Deno.test("A partitioned leader never reports an end after other nodes have take
     isTaken ||= await client.ask((out) => out.addCommand("PUT t second")) === "OK";
   };
   const deadlineMs = clock.nowMs() + STEP_MS_MAX;
-  /** Each one resolves with whether the old leader has refused to name the end. */
+  /** Each promise resolves to whether the old leader rejected the request for the high watermark. */
   const questions = {
     Fetch: async () => (await consumer.fetch("t", 1)).status !== "end",
     GET: async () => (await old("GET t")).startsWith("ERR unavailable"),
@@ -43,10 +43,10 @@ Deno.test("A partitioned leader never reports an end after other nodes have take
   }
 });
 
-/** How long each write to the leader's disk takes, in milliseconds. */
+/** Write latency of the leader's disk, in milliseconds. */
 const SLOW_MS = 1500;
 
-Deno.test("A consumer that has read an entry before the leader's own disk has it gets no offset error", async () => {
+Deno.test("A consumer that reads a message before it reaches the leader's disk gets no offset error", async () => {
   const { ask, clock, connectKafka, machines, network } = await startedCluster("slow leader");
   assert.equal(await ask("REGISTER t"), "OK");
   assert.equal(await ask("PUT t first"), "OK");

@@ -1,6 +1,6 @@
 /**
- * A user with read access and a quota of 100 kB/s makes each call that stores something, as fast as it can. And honest
- * consumers of such a user keep their memberships and leases.
+ * A read-only user with a quota of 100 kB/s repeats each call that stores data, as fast as possible. Storage must stay
+ * bounded, and well-behaved consumers of such a user must keep their memberships and leases.
  *
  * @module
  */
@@ -18,18 +18,18 @@ import { connectTo, encodeHttpRequest } from "./http_client.ts";
 import { type LimitedUser, limitedUser, USER } from "./limited_user.ts";
 
 const QUOTA = 100_000;
-/** OPERATIONS.md promises this multiple of the quota, after a burst. */
+/** The documented bound on stored bytes after a burst, as a multiple of the quota. */
 const MULTIPLE = 3;
 const BURST_BYTES = QUOTA * (1 + OVERDRAFT_MS / 1000);
 const ATTACK_MS = 4000;
 const BYTES_MAX = MULTIPLE * QUOTA * ATTACK_MS / 1000 + BURST_BYTES;
 const CLIENTS = 6;
 const PARTITIONS = 40;
-/** Each stored offset repeats the topic's name. A request has it once. */
+/** Each stored offset repeats the topic name, whereas a request contains it once. */
 const TOPIC = "t".repeat(60);
 const NOBODY = { generationIdOrMemberEpoch: -1, memberId: "" };
 
-/** Prepares one client, and returns its step. */
+/** Prepares one client, and returns the function that it runs repeatedly. */
 type Attack = (user: LimitedUser, client: number) => Promise<(step: number) => Promise<unknown>>;
 
 const offsets = (committedOffset: number, committedMetadata = "") => [{
@@ -39,7 +39,7 @@ const offsets = (committedOffset: number, committedMetadata = "") => [{
   )),
 }];
 
-/** The same text for the same seed, which doesn't compress. */
+/** Returns an incompressible string that depends only on the seed. */
 function noise(length: number, seed = 1): string {
   return Array.from({ length }, () => (seed = seed * 48271 % 2147483647).toString(36).at(-1)).join(
     "",
@@ -139,7 +139,7 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
       const positions = Array.from({ length: 10 }, (_, partition) => (
         { topic: TOPIC, partition, from: null, to: 0 }
       ));
-      const group = { name: `${client}-${step}`.padEnd(100, "g"), positions };
+      const group = { name: `${client}-${step}`.padEnd(100, "g"), offsets: positions };
       return user.http(client, "POST /v1/transactions", { messages: [], group });
     }),
   "creates, configures and deletes queues": (user, client) =>
@@ -182,7 +182,7 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
 };
 
 for (const [name, attack] of Object.entries(ATTACKS)) {
-  Deno.test(`A reader that ${name} stores a small multiple of its quota`, async () => {
+  Deno.test(`A read-only user that ${name} stores at most a small multiple of its quota`, async () => {
     const user = await limitedUser(name, { inBytesPerSecond: QUOTA });
     const { clock } = user;
     await clock.settle(user.createTopic(TOPIC, PARTITIONS));
@@ -207,13 +207,13 @@ for (const [name, attack] of Object.entries(ATTACKS)) {
   });
 }
 
-/** Runs a scenario in simulated time, and ends the cluster. A client whose request times out fails it. */
+/** Runs a scenario in simulated time, and stops the cluster. The scenario fails if a client request times out. */
 async function run(user: LimitedUser, scenario: () => Promise<void>): Promise<void> {
   await assert.doesNotReject(user.clock.settle(scenario(), { maxMs: 300_000 }));
   user.finish();
 }
 
-Deno.test("A member keeps its group while its commits are above the quota", async () => {
+Deno.test("A member stays in its group while its commits exceed the quota", async () => {
   const user = await limitedUser("member", { inBytesPerSecond: 1000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, PARTITIONS);
@@ -239,7 +239,7 @@ Deno.test("A member keeps its group while its commits are above the quota", asyn
   });
 });
 
-Deno.test("A commit in several parts succeeds, although its first part is above the quota", async () => {
+Deno.test("A commit in several chunks succeeds even if its first chunk exceeds the quota", async () => {
   const user = await limitedUser("parts", { inBytesPerSecond: 50_000 });
   const { clock } = user;
   await clock.settle(user.createTopic(TOPIC, PARTITIONS));
@@ -254,11 +254,11 @@ Deno.test("A commit in several parts succeeds, although its first part is above 
   user.finish();
 });
 
-/** One job takes 100 s of this quota. */
+/** One message uses 100 s of this quota. */
 const SLOW_READER = { inBytesPerSecond: 1000, outBytesPerSecond: 1000 };
 const LARGE_JOB = "j".repeat(100_000);
 
-Deno.test("An HTTP worker keeps its lease while it is above the quota", async () => {
+Deno.test("An HTTP worker keeps its lease while it exceeds the quota", async () => {
   const user = await limitedUser("worker", SLOW_READER);
   await run(user, async () => {
     const { clock, http } = user;
@@ -266,7 +266,7 @@ Deno.test("An HTTP worker keeps its lease while it is above the quota", async ()
     for (let i = 0; i < 2; i++) await user.produce(TOPIC, [LARGE_JOB]);
     const { json: { jobs } } = await http(0, `POST ${queuePath(0)}/take?count=2`);
     const startMs = clock.nowMs();
-    // The first one's dead letter is far above the quota, too.
+    // The first message's dead letter also far exceeds the quota.
     for (const [action, index] of [["reject", 0], ["extend", 1], ["accept", 1]] as const) {
       const receipts = [jobs[index].receipt];
       const { json } = await http(0, `POST ${queuePath(0)}/${action}`, { receipts });
@@ -279,7 +279,7 @@ Deno.test("An HTTP worker keeps its lease while it is above the quota", async ()
   });
 });
 
-Deno.test("A share group's member keeps its lease while it is above the quota", async () => {
+Deno.test("A share group member keeps its lease while it exceeds the quota", async () => {
   const user = await limitedUser("share", SLOW_READER);
   await run(user, async () => {
     const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
@@ -309,7 +309,7 @@ Deno.test("A share group's member keeps its lease while it is above the quota", 
   });
 });
 
-Deno.test("A heartbeat with each request doesn't evade the quota", async () => {
+Deno.test("Sending a heartbeat with each request does not evade the quota", async () => {
   const user = await limitedUser("evade", { outBytesPerSecond: 10_000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
@@ -329,7 +329,7 @@ Deno.test("A heartbeat with each request doesn't evade the quota", async () => {
   });
 });
 
-Deno.test("A commit succeeds, although its first part takes minutes of the quota", async () => {
+Deno.test("A commit succeeds even if its first chunk uses minutes of the quota", async () => {
   const user = await limitedUser("tiny", { inBytesPerSecond: 1000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, PARTITIONS);
@@ -341,7 +341,7 @@ Deno.test("A commit succeeds, although its first part takes minutes of the quota
   });
 });
 
-Deno.test("A member in debt logs in, asks for metadata and sends heartbeats, but reads nothing", async () => {
+Deno.test("A throttled member can authenticate, fetch metadata and send heartbeats, but cannot read", async () => {
   const user = await limitedUser("login", SLOW_READER);
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
@@ -365,7 +365,7 @@ Deno.test("A member in debt logs in, asks for metadata and sends heartbeats, but
   });
 });
 
-Deno.test("A user in debt has a limit for metadata, also on new connections, and its heartbeats pass", async () => {
+Deno.test("A throttled user's metadata requests are limited, even on new connections, but its heartbeats are not", async () => {
   const user = await limitedUser("lookups", { outBytesPerSecond: 1000 });
   await run(user, async () => {
     // A response repeats the name of each unknown topic.
@@ -380,7 +380,7 @@ Deno.test("A user in debt has a limit for metadata, also on new connections, and
       await kafka.ask("Metadata", 7, { topics, allowAutoTopicCreation: false });
     }
     const endMs = user.clock.nowMs();
-    // The first one causes the debt, and the last one is paid afterwards.
+    // The first request exceeds the quota, and the last one is charged after its response.
     const dueMs = 1000 * (lookups - 2) * lookupBytes / LOOKUP_BYTES_PER_SECOND_MIN -
       LOOKUP_BURST_MS;
     assert.ok(endMs - startMs > dueMs, `${endMs - startMs} ms`);
@@ -390,7 +390,7 @@ Deno.test("A user in debt has a limit for metadata, also on new connections, and
   });
 });
 
-Deno.test("A share session in debt returns its jobs when it ends", async () => {
+Deno.test("A throttled share session returns its messages when it closes", async () => {
   const user = await limitedUser("return", { inBytesPerSecond: 10_000 });
   await run(user, async () => {
     const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
@@ -403,12 +403,12 @@ Deno.test("A share session in debt returns its jobs when it ends", async () => {
         maxWaitMs: 500,
         topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
       });
-    const taken = async () =>
-      (await user.broker().queues.reports([{ queue: "q", topic: TOPIC }]))[0]!.taken;
+    const acquired = async () =>
+      (await user.broker().queues.reports([{ queue: "q", topic: TOPIC }]))[0]!.acquired;
     await fetch(0);
     await user.produce(TOPIC, ["job"]);
     await fetch(1);
-    assert.equal(await taken(), 1);
+    assert.equal(await acquired(), 1);
     user.machines[0]!.node!.inspect().storageQuotas.charge(USER, "state", 1e6);
     await kafka.ask("ShareAcknowledge", 2, {
       groupId: "q",
@@ -416,11 +416,11 @@ Deno.test("A share session in debt returns its jobs when it ends", async () => {
       shareSessionEpoch: -1,
       topics: [],
     });
-    assert.equal(await taken(), 0);
+    assert.equal(await acquired(), 0);
   });
 });
 
-Deno.test("A request keeps its connection's place and its memory after its client has hung up", async () => {
+Deno.test("A request holds its connection slot and its memory after its client disconnects", async () => {
   const user = await limitedUser("hang up", { inBytesPerSecond: 1e6 });
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
@@ -436,10 +436,10 @@ Deno.test("A request keeps its connection's place and its memory after its clien
     await user.sleep(1000);
     client.close();
     await user.sleep(1000);
-    assert.ok(memory.pool("longRequests").usedBytes > 200_000);
+    assert.ok(memory.pool("largeRequests").usedBytes > 200_000);
     assert.equal(await connections(), before + 1);
     await user.sleep(2 * OVERDRAFT_MS);
-    assert.deepEqual([memory.pool("longRequests").usedBytes, await connections()], [0, before]);
+    assert.deepEqual([memory.pool("largeRequests").usedBytes, await connections()], [0, before]);
   });
 });
 

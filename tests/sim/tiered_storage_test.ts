@@ -1,5 +1,5 @@
 /**
- * Segments that leave the disks for the bucket, and come back. The topic `t` has segments of four messages.
+ * Tests the offloading and rehydration of segments. The topic `t` has four messages per segment.
  *
  * @module
  */
@@ -30,7 +30,7 @@ const DECODER = new TextDecoder();
 
 async function setUp(seed: string, settings = LOCAL, nodes = 3) {
   const bucket = { everyMs: 500, keepMs: 3_600_000 };
-  // These tests name single segments. `bucket/folds_test.ts` has the folded ones.
+  // These tests refer to individual segments. `bucket/folds_test.ts` covers folded ranges.
   const bucketBounds = { foldEntriesMin: Infinity };
   const cluster = await setUpQueues(seed, settings, { bucket, bucketBounds, nodes, keyBytes: 1e6 });
   const { administer, call, clock, machines, partition } = cluster;
@@ -41,7 +41,7 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
     ...cluster,
     released,
     until,
-    /** The values count from 0, and the times are a thousand times those. */
+    /** Appends consecutive values, starting at 0. Each timestamp is 1000 times the value. */
     write: async (count: number, name = "t") => {
       for (const end = written + count; written < end; written++) {
         const batch = producedBatch({ values: [`${written}`], timestampMs: 1000 * written });
@@ -61,7 +61,7 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
           offset = records.firstOffset + found.count;
         }
       }, host),
-    /** How many disks have a log of the segment. */
+    /** Returns the number of disks that have a replica of the segment. */
     holders: (segment: number) =>
       machines.filter(({ node }) => node?.inspect().store.get(`segment/t/${segment}`)).length,
     objectOf: (segment: number) =>
@@ -79,7 +79,7 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at).join(" ");
 
-Deno.test("Old segments leave all disks, each node reads them, and they come back", async () => {
+Deno.test("Old segments are offloaded from all disks, are readable on every node, and can be rehydrated", async () => {
   const cluster = await setUp("there and back");
   const { ask, check, clock, finish, holders, machines, read, released, set, until } = cluster;
   await cluster.write(17);
@@ -109,7 +109,7 @@ Deno.test("Old segments leave all disks, each node reads them, and they come bac
   finish();
 });
 
-Deno.test("Each limit of the local retention counts alone, in all partitions, and so does its end", async () => {
+Deno.test("Each local retention limit applies independently to all partitions, and so does its removal", async () => {
   const { clock, finish, machines, set, until, write } = await setUp(
     "limits",
     "partitions=2 local_retention_bytes=1000000 local_retention_ms=30000",
@@ -127,7 +127,7 @@ Deno.test("Each limit of the local retention counts alone, in all partitions, an
   finish();
 });
 
-Deno.test("local.retention.ms offloads all of a quiet partition, also with a producer and a queue", async () => {
+Deno.test("local.retention.ms offloads an idle partition completely, even with producer and queue state", async () => {
   const cluster = await setUp("quiet", "local_retention_ms=3000");
   const { bucket, call, clock, finish, holders, leader, partition, say, take } = cluster;
   const once = producedBatch({ producerId: 7n, values: ["once"] });
@@ -141,7 +141,7 @@ Deno.test("local.retention.ms offloads all of a quiet partition, also with a pro
   await clock.runFor(30_000);
   assert.equal(partition().segments.length, length, "seals go on without new records");
   assert.equal(await cluster.read(), "once 0");
-  // The next leader finds the producer and the queue without the bucket.
+  // The next leader loads the producer and queue state without the bucket.
   bucket.intercept = () => "refused";
   leader().kill();
   await clock.runFor(5000);
@@ -150,7 +150,7 @@ Deno.test("local.retention.ms offloads all of a quiet partition, also with a pro
   finish();
 });
 
-Deno.test("local.retention.bytes seals a segment, and offloads a burst that nothing follows", async () => {
+Deno.test("local.retention.bytes seals a segment, and offloads a burst that no further writes follow", async () => {
   const { call, clock, finish, holders, partition } = await setUp(
     "burst",
     "local_retention_bytes=100000 segment_bytes=100000000",
@@ -165,7 +165,7 @@ Deno.test("local.retention.bytes seals a segment, and offloads a burst that noth
   finish();
 });
 
-Deno.test("Nothing leaves the disks whose object is missing, archived, damaged or another one", async () => {
+Deno.test("A segment is not offloaded if its object is missing, archived, corrupt or different", async () => {
   const cluster = await setUp("bad objects", "");
   const { bucket, check, clock, finish, objectOf, partition, released, set, until } = cluster;
   await cluster.write(29);
@@ -182,7 +182,7 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   await set({ "local.retention.bytes": "0" });
   await clock.runFor(20_000);
   assert.deepEqual(released(), [6, 7]);
-  // Only a whole object with other records needs an operator: another cluster may have written it.
+  // Only an intact object with different records needs an operator, because another cluster may have written it.
   bucket.intercept = () => undefined;
   await until(() => released().length === 6);
   assert.match(
@@ -199,7 +199,7 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
 
 for (const withIndex of [false, true]) {
   const what = withIndex ? "index" : "block";
-  Deno.test(`A forged ${what} with valid CRCs is not released, served or rehydrated`, async () => {
+  Deno.test(`A forged ${what} with valid CRCs is not offloaded, served or rehydrated`, async () => {
     const cluster = await setUp(`forged ${what}`, "");
     const { bucket, clock, finish, holders, objectOf, partition, released, set, until } = cluster;
     await cluster.write(13);
@@ -229,19 +229,19 @@ for (const withIndex of [false, true]) {
   });
 }
 
-Deno.test("Without the bucket only old data fails: appends go on after a failover, and so do other partitions", async () => {
+Deno.test("A bucket outage affects only offloaded data: appends continue after a failover, and so do other partitions", async () => {
   const cluster = await setUp("silent bucket", `partitions=2 ${LOCAL}`);
   const { bucket, call, clock, finish, leader, released, until, write } = cluster;
   const once = producedBatch({ producerId: 7n, values: ["once"] });
   const send = () => call((broker) => broker.openAppends().append("t", once));
-  const answer = await send();
+  const response = await send();
   await write(16);
   await write(1, "t/1");
   await until(() => released().length >= 2);
   bucket.intercept = () => "slow";
   leader().kill();
   await clock.runFor(5000);
-  assert.deepEqual(await send(), answer);
+  assert.deepEqual(await send(), response);
   const { host } = cluster.machines.find(({ state }) => state === "up")!;
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", host));
   const fetch = async (...offsets: number[]) => {
@@ -268,7 +268,7 @@ Deno.test("Without the bucket only old data fails: appends go on after a failove
   finish();
 });
 
-Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many partitions together", async () => {
+Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions concurrently", async () => {
   const cluster = await setUp("together", `partitions=20 ${LOCAL}`);
   const { bucket, clock, finish, machines, until, write } = cluster;
   const all = machines[0]!.node!.inspect().metadata.topics.get("t")!.partitions;
@@ -306,7 +306,7 @@ Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many part
   finish();
 });
 
-Deno.test("An open transaction stays on the disks, and an aborted one stays hidden in the bucket", async () => {
+Deno.test("An open transaction is not offloaded, and an offloaded aborted transaction is still filtered", async () => {
   const cluster = await setUp("aborted");
   const { call, clock, finish, read, released, until, write } = cluster;
   const calls = (broker: unknown) => (broker as ClusterBroker).transactionCalls;
@@ -330,7 +330,7 @@ Deno.test("An open transaction stays on the disks, and an aborted one stays hidd
   await write(8);
   await until(() => released().length >= 6);
   assert.equal(await read("n1"), upTo(36).replace("15", "15 kept"));
-  // This node knows nothing of the abort yet.
+  // This node has not loaded the abort yet.
   cluster.bucket.latencyMs = { min: 25, max: 25 };
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", "n2"));
   const topics = [{
@@ -345,7 +345,7 @@ Deno.test("An open transaction stays on the disks, and an aborted one stays hidd
   finish();
 });
 
-Deno.test("A queue waits for a list that only the bucket has, and loses nothing", async () => {
+Deno.test("A queue waits for an offloaded delay list, and loses no message", async () => {
   const cluster = await setUp("lists");
   const { bucket, delay, finish, leader, partition, put, released, report, say, take } = cluster;
   await delay(60_000, 60_001, 60_002, 60_003);
@@ -368,7 +368,7 @@ Deno.test("A queue waits for a list that only the bucket has, and loses nothing"
   finish();
 });
 
-Deno.test("Old records of queues leave the bucket's segments, and a list is copied from there", async () => {
+Deno.test("Old queue state records are removed from offloaded segments, and a delay list is copied from them", async () => {
   const cluster = await setUp("old records");
   const { clock, delay, finish, leader, partition, put, released, report, take, until } = cluster;
   await delay(40_000, 40_001, 40_002);
@@ -393,7 +393,7 @@ Deno.test("Old records of queues leave the bucket's segments, and a list is copi
   finish();
 });
 
-Deno.test("A compacted topic is cleaned from the bucket, and its new logs are released", async () => {
+Deno.test("A compacted topic is cleaned from the bucket, and its compacted segments are offloaded", async () => {
   const cluster = await setUp(
     "compacted",
     `${LOCAL} cleanup_policy=compact min_cleanable_dirty_ratio=0`,
@@ -422,7 +422,7 @@ Deno.test("A compacted topic is cleaned from the bucket, and its new logs are re
   finish();
 });
 
-Deno.test("The bucket replaces the only replica, if its node is removed", async () => {
+Deno.test("A segment is restored from the bucket if the node of its only replica is removed", async () => {
   const cluster = await setUp("only replica", "rf=1", 4);
   const { clock, machines, partition, until } = cluster;
   await cluster.write(17);
@@ -442,7 +442,7 @@ Deno.test("The bucket replaces the only replica, if its node is removed", async 
   cluster.finish();
 });
 
-Deno.test("The bucket replaces the only replica, if that is corrupt", async () => {
+Deno.test("A segment is restored from the bucket if its only replica is corrupt", async () => {
   const cluster = await setUp("corrupt replica", "", 1);
   const { ask, clock, machines: [machine], partition, read, until } = cluster;
   assert.equal(await ask("PUT t a-value-to-be-found"), "OK");

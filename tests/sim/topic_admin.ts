@@ -24,10 +24,10 @@ import { ERROR_CODES } from "../../server/protocols/kafka/codec/error_codes.ts";
 import type { ApiName } from "../../server/protocols/kafka/frames.ts";
 
 const RETRY_MS = 100;
-/** After this time, in milliseconds, a node doesn't execute a request any more that it has not answered. */
+/** A node no longer executes a request that has been pending for this long, in milliseconds. */
 const REQUEST_MS_MAX = 6000;
 
-/** What {@link TopicAdmin} uses. */
+/** Dependencies of {@link TopicAdmin}. */
 export interface TopicAdminParts {
   clock: SimClock;
   network: SimNetwork;
@@ -40,16 +40,16 @@ export interface TopicAdminParts {
   onFailure: (message: string) => void;
 }
 
-/** One per simulation. It does one thing at a time. */
+/** Performs the topic operations of one simulation, one at a time. */
 export class TopicAdmin {
   readonly #parts: TopicAdminParts;
-  /** The largest offset of any `DeleteRecords`, by partition and life. */
+  /** The highest offset of any `DeleteRecords` request, by partition and topic epoch. */
   readonly #asked = new Map<string, number>();
   /** The wall clock at the start. If it has jumped since, the age of segments is not checked. */
   readonly #wallStartMs: number;
   #isRunning = true;
   #work: Promise<void> = Promise.resolve();
-  /** When the outcome of a request was last unknown. */
+  /** The last time at which a request had an unknown outcome. */
   #noResponseMs = -Infinity;
 
   constructor(parts: TopicAdminParts) {
@@ -88,7 +88,7 @@ export class TopicAdmin {
     this.#isRunning = false;
   }
 
-  /** Waits until no request of it can have an effect any more, and registers all topics. */
+  /** Waits until none of its requests can still take effect, and then creates all topics. */
   async settle(): Promise<void> {
     const { clock, shape } = this.#parts;
     await this.#work;
@@ -97,36 +97,36 @@ export class TopicAdmin {
     for (const topic of shape.topics) await this.register(topic);
   }
 
-  /** Registers a topic. Retries until a node answers `OK`. `ownSettings`: for one that isn't in the shape. */
+  /** Creates a topic, and retries until a node responds `OK`. `ownSettings` is for a topic that isn't in the shape. */
   async register(topic: string, ownSettings = ""): Promise<void> {
     const { groundTruth, clock, shape } = this.#parts;
     const { topic: name, index } = parsePartitionName(topic);
     const settings = shape.settings[shape.topics.indexOf(topic)] ?? ownSettings;
     const isThere = () => groundTruth.state.partitions.has(topic);
     for (;;) {
-      // The partitions before it come with it. Another one may have more already.
+      // This also creates the lower partitions. The topic may already have more.
       const isNamed = index > 0 && !isThere();
       const request = `REGISTER ${name} ${isNamed ? `partitions=${index + 1}` : settings}`.trim();
-      // Until then, an earlier DELETE without an answer may still come after this request.
+      // Until then, an earlier DELETE without a response may still execute after this request.
       const isLast = clock.nowMs() >= this.#noResponseMs + REQUEST_MS_MAX;
       const isDone = await this.#ask(request) === "OK";
       if (isDone && isThere()) return;
       if (isDone && isLast && (isNamed || index === 0)) {
         return this.#parts.onFailure(`${request} is OK, but ${topic} doesn't exist`);
       }
-      // If it is done, an earlier DELETE came first, and the topic has one partition again.
+      // If this succeeds, an earlier DELETE executed first, and the topic has one partition again.
       if (!isDone || !isLast) await sleep(clock, RETRY_MS);
     }
   }
 
-  /** Deletes a topic. Returns whether that is done. */
+  /** Deletes a topic. Returns whether that succeeded. */
   async delete(topic: string): Promise<boolean> {
     const { groundTruth, knownHighWatermarks } = this.#parts;
     for (const partition of this.#deletedWith(topic)) knownHighWatermarks.markUnclear(partition);
     const before = groundTruth.state.partitions.get(topic);
     const topicNames = [topicOfPartition(topic)];
-    const answer = await this.#askAsKafka("DeleteTopics", 5, { topicNames, timeoutMs: 5000 });
-    const errorCode = answer?.responses[0]?.errorCode;
+    const response = await this.#askAsKafka("DeleteTopics", 5, { topicNames, timeoutMs: 5000 });
+    const errorCode = response?.responses[0]?.errorCode;
     if (errorCode !== 0 && errorCode !== ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) {
       return this.#doubt();
     }
@@ -137,20 +137,20 @@ export class TopicAdmin {
     return true;
   }
 
-  /** Deletes a topic and creates it again, through random nodes. */
+  /** Deletes and recreates a topic, through random nodes. */
   async recreate(topic: string, random: SeededRandom): Promise<void> {
     await this.delete(topic);
     await sleep(this.#parts.clock, random.pick([0, 0, random.between(0, 400)]));
     for (const partition of this.#deletedWith(topic)) await this.register(partition);
   }
 
-  /** All that belong to the same topic. */
+  /** Returns all partitions of the same topic. */
   #deletedWith(topic: string): string[] {
     const name = topicOfPartition(topic);
     return this.#parts.shape.topics.filter((other) => topicOfPartition(other) === name);
   }
 
-  /** Deletes records up to a random offset, also in the open segment. */
+  /** Deletes records up to a random offset, which may be in the open segment. */
   async #deleteSome(topic: string, random: SeededRandom): Promise<void> {
     const sealed = this.endOfSealed(topic);
     if (sealed === null) return;
@@ -158,13 +158,13 @@ export class TopicAdmin {
     await this.deleteRecords(topic, random.pick([random.below(end + 1), sealed, end, -1]));
   }
 
-  /** The offset after the last sealed segment. `null`: the topic doesn't exist. */
+  /** Returns the end offset of the last sealed segment, or `null` if the topic doesn't exist. */
   endOfSealed(topic: string): number | null {
     const known = this.#parts.groundTruth.state.partitions.get(topic);
     return known ? openSegmentOf(known).baseOffset : null;
   }
 
-  /** Deletes what is before an offset; -1: before the end. */
+  /** Deletes the records before an offset. -1 means the high watermark. */
   async deleteRecords(partition: string, offset: number): Promise<void> {
     const known = this.#parts.groundTruth.state.partitions.get(partition);
     if (known === undefined) return;
@@ -172,8 +172,8 @@ export class TopicAdmin {
     this.#asked.set(key, offset < 0 ? Infinity : Math.max(this.#asked.get(key) ?? 0, offset));
     const { index: partitionIndex, topic: name } = parsePartitionName(partition);
     const topics = [{ name, partitions: [{ partitionIndex, offset }] }];
-    const answer = await this.#askAsKafka("DeleteRecords", 2, { timeoutMs: 5000, topics });
-    const { errorCode, lowWatermark } = answer?.topics[0]?.partitions[0] ??
+    const response = await this.#askAsKafka("DeleteRecords", 2, { timeoutMs: 5000, topics });
+    const { errorCode, lowWatermark } = response?.topics[0]?.partitions[0] ??
       { errorCode: null, lowWatermark: null };
     if (errorCode !== 0) this.#doubt();
     else if (lowWatermark! < offset) {
@@ -207,7 +207,7 @@ export class TopicAdmin {
     if (ms === null || clock.wallMs() - Math.floor(clock.nowMs()) !== this.#wallStartMs) {
       return null;
     }
-    // Clocks differ, so a segment's time may be a little late. But all later segments were sealed after it.
+    // Clock skew can make a segment's timestamp slightly late. But all later segments were sealed after it.
     const newest = removed.at(-1)!;
     const behind = topic.segments.filter(({ number }) => number > newest.number);
     const stamps = [newest, ...behind].map(({ sealedMs }) => sealedMs || Infinity);
@@ -215,13 +215,13 @@ export class TopicAdmin {
     return ageMs >= ms ? null : `segment ${newest.number} was sealed ${ageMs} ms ago, not ${ms}`;
   }
 
-  /** The outcome of a request is unknown. */
+  /** Records that the outcome of a request is unknown. */
   #doubt(): false {
     this.#noResponseMs = this.#parts.clock.nowMs();
     return false;
   }
 
-  /** Asks a random node. `null`: no answer came. */
+  /** Sends a Kafka request to a random node. Returns `null` if there is no response. */
   async #askAsKafka<N extends ApiName>(
     api: N,
     version: number,
@@ -229,38 +229,38 @@ export class TopicAdmin {
   ): Promise<ReceivedResponse<N> | null> {
     const { hosts, random, transcript } = this.#parts;
     const host = random.pick(hosts);
-    let answer: ReceivedResponse<N> | null = null;
+    let response: ReceivedResponse<N> | null = null;
     try {
       const client = await SimKafkaClient.connect(this.#parts, "topicAdmin", host);
-      answer = await client.ask(api, version, body).finally(() => client.close());
+      response = await client.ask(api, version, body).finally(() => client.close());
     } catch {
-      // The node has died, or no answer came in time.
+      // The node has died, or the request timed out.
     }
     transcript.add(
       "topicAdmin",
-      `${api} ${JSON.stringify(body)} at ${host} → ${JSON.stringify(answer)}`,
+      `${api} ${JSON.stringify(body)} at ${host} → ${JSON.stringify(response)}`,
     );
-    return answer;
+    return response;
   }
 
   async #ask(request: string): Promise<string> {
     const { clock, hosts, network, random, transcript } = this.#parts;
     const host = random.pick(hosts);
-    let answer: string;
+    let response: string;
     try {
       const client = await SimClient.connect({ clock, network }, "topicAdmin", host);
       try {
-        answer = await client.ask((out) => out.addTextFrame(request));
+        response = await client.ask((out) => out.addTextFrame(request));
       } catch {
-        answer = "(closed)";
+        response = "(closed)";
         this.#noResponseMs = clock.nowMs();
       }
       client.close();
     } catch {
-      answer = "(not connected)";
+      response = "(not connected)";
     }
-    if (answer.startsWith("ERR ")) this.#noResponseMs = clock.nowMs();
-    transcript.add("topicAdmin", `${request} at ${host} → ${answer}`);
-    return answer;
+    if (response.startsWith("ERR ")) this.#noResponseMs = clock.nowMs();
+    transcript.add("topicAdmin", `${request} at ${host} → ${response}`);
+    return response;
   }
 }

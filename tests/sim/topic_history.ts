@@ -1,5 +1,5 @@
 /**
- * Compares what clients were told about one topic with its true history, and with its replicas at the end.
+ * Compares the client responses for one topic with its actual history, and with its replicas at the end.
  *
  * @module
  */
@@ -7,24 +7,30 @@
 import { checkCursor, type Take } from "../checkers/cursor.ts";
 import { checkTopic, type Problem } from "../checkers/topic.ts";
 import type { Attempt } from "../checkers/history.ts";
-import { type GroundTruth, type Life, offsetOf, type Place, recordOf } from "./ground_truth.ts";
+import {
+  type GroundTruth,
+  type MessageLocation,
+  offsetOf,
+  recordOf,
+  type TopicLife,
+} from "./ground_truth.ts";
 import type { ReportedLosses } from "./reported_losses.ts";
 
 /** One `PUT` or Produce request. */
 export interface Sent {
   readonly topic: string;
-  /** One attempt for each entry, in order. */
+  /** One attempt per message, in order. */
   readonly attempts: readonly Attempt[];
-  /** The topic's life that the node knew when it got the request, or an older one. */
+  /** A lower bound on the topic epoch in the node's metadata when it received the request. */
   readonly topicEpochMin: number;
-  /** The offset in the response to a Produce request. `null`: unknown. */
+  /** The offset in the Produce response, or `null` if it is unknown. */
   offset: number | null;
 }
 
-/** One Fetch response that had entries. */
-export interface Seen {
+/** One Fetch response with messages. */
+export interface ObservedFetch {
   readonly topic: string;
-  /** The topic id that came with the request's leader epoch. Empty if the request had no epoch. */
+  /** The topic id that the request's leader epoch belongs to. Empty if the request had no epoch. */
   readonly topicId: string;
   readonly reader: string;
   readonly topicEpochMin: number;
@@ -37,14 +43,14 @@ export interface SimTake extends Take {
   readonly topicEpochMin: number;
 }
 
-/** Everything that is known about one topic. */
+/** All recorded data about one topic. */
 export interface TopicHistory {
   readonly topic: string;
   readonly groundTruth: GroundTruth;
   readonly sent: readonly Sent[];
-  readonly seen: readonly Seen[];
+  readonly seen: readonly ObservedFetch[];
   readonly takes: readonly SimTake[];
-  /** The replicas' entries at the end, from the first offset on. */
+  /** The messages in the replicas at the end, starting at the log start offset. */
   readonly left: { readonly firstOffset: number; readonly entries: readonly string[] };
   readonly losses: ReportedLosses;
 }
@@ -52,7 +58,7 @@ export interface TopicHistory {
 /** The result of checking a history. */
 export interface HistoryReport {
   problems: string[];
-  /** How many acknowledged entries are lost, as a seal reports. */
+  /** Number of acknowledged messages that were lost and reported by a seal. */
   lost: number;
 }
 
@@ -60,29 +66,29 @@ export interface HistoryReport {
  * Checks each life of a topic:
  *
  * - everything that `checkTopic()` and `checkCursor()` check;
- * - a batch is complete, in one segment, and at the offset that was answered;
- * - a client reads only committed entries, at their own offset, and none of a topic that the node knew to be deleted;
- * - no entry is acknowledged for a topic that the node knew to be deleted;
+ * - a batch is complete, in one segment, and at the acknowledged offset;
+ * - a client reads only committed messages, at their offsets;
+ * - a node neither serves nor acknowledges messages of a topic after it has applied the topic's deletion;
  * - the replicas hold what was appended.
  */
 export function checkHistory(history: TopicHistory): HistoryReport {
   return new HistoryChecker(history).check();
 }
 
-/** A life with all its entries, also trimmed ones. */
+/** A life with all its messages, including trimmed ones. */
 interface FullLife {
-  readonly life: Life;
+  readonly life: TopicLife;
   readonly entries: readonly string[];
   readonly offsets: ReadonlyMap<string, number>;
 }
 
 class HistoryChecker {
   readonly #history: TopicHistory;
-  readonly #places: ReadonlyMap<number, Place>;
-  readonly #placeOf = new Map<string, Place>();
+  readonly #places: ReadonlyMap<number, MessageLocation>;
+  readonly #placeOf = new Map<string, MessageLocation>();
   readonly #values = new Map<number, string>();
   readonly #lives = new Map<number, FullLife>();
-  /** The life that each topic id belongs to. */
+  /** The topic epoch of each topic id. */
   readonly #topicEpochById = new Map<string, number>();
   readonly #problems: string[] = [];
   #lost = 0;
@@ -101,7 +107,7 @@ class HistoryChecker {
     for (const life of history.groundTruth.livesOf(history.topic)) {
       const entries = this.#contentOf(life);
       const offsets = new Map(entries.map((value, offset) => [value, offset]));
-      this.#lives.set(life.born, { life, entries, offsets });
+      this.#lives.set(life.firstSegment, { life, entries, offsets });
     }
   }
 
@@ -109,7 +115,7 @@ class HistoryChecker {
     this.#checkLeft();
     for (const full of this.#lives.values()) this.#checkLife(full);
     for (const sent of this.#history.sent) this.#checkSent(sent);
-    // After a loss, other entries get the offsets of the lost ones.
+    // After data loss, other messages reuse the offsets of the lost ones.
     if (!this.#history.losses.hasAny) {
       for (const seen of this.#history.seen) this.#checkSeen(seen);
       for (const full of this.#lives.values()) this.#checkTakes(full);
@@ -118,8 +124,8 @@ class HistoryChecker {
     return { problems: this.#problems, lost: this.#lost };
   }
 
-  /** All entries of a life. Trimmed and deleted ones come from what writers appended. */
-  #contentOf(life: Life): string[] {
+  /** Returns all messages of a life. Trimmed and deleted ones come from the leaders' appends. */
+  #contentOf(life: TopicLife): string[] {
     const { firstOffset, entries: left } = this.#history.left;
     const entries: string[] = [];
     for (const segment of life.segments) {
@@ -132,7 +138,7 @@ class HistoryChecker {
     return life.isCurrent ? [...entries.slice(0, firstOffset), ...left] : entries;
   }
 
-  /** Checks that the replicas hold what writers appended. An open segment may hold less. */
+  /** Checks that the replicas hold what leaders appended. An open segment may hold less. */
   #checkLeft(): void {
     const { left: { entries, firstOffset }, groundTruth, topic } = this.#history;
     const current = groundTruth.currentOf(topic);
@@ -140,7 +146,7 @@ class HistoryChecker {
       const place = this.#placeOf.get(value);
       if (place === undefined) continue; // a phantom
       const { segment } = place;
-      if (segment.born !== current?.born) {
+      if (segment.firstSegment !== current?.firstSegment) {
         this.#add("resurrected", value, `exists, but was appended before its topic was deleted`);
       } else if (offsetOf(place) !== firstOffset + index && !this.#history.losses.hasAny) {
         this.#add(
@@ -156,7 +162,7 @@ class HistoryChecker {
     const { losses, sent } = this.#history;
     const attempts = sent.flatMap((request) => request.attempts).filter(({ value }) => {
       const place = this.#placeOf.get(value);
-      return place ? place.segment.born === life.born : life.isCurrent;
+      return place ? place.segment.firstSegment === life.firstSegment : life.isCurrent;
     });
     const byValue = new Map(attempts.map((attempt) => [attempt.value, attempt]));
     for (const problem of checkTopic(attempts, entries)) {
@@ -168,7 +174,7 @@ class HistoryChecker {
   #checkSent(sent: Sent): void {
     const [first] = sent.attempts;
     const place = this.#placeOf.get(first!.value);
-    if (first!.outcome === "ok" && place && place.segment.born < sent.topicEpochMin) {
+    if (first!.outcome === "ok" && place && place.segment.firstSegment < sent.topicEpochMin) {
       const message = `was acknowledged by a node that knew that its topic was deleted, and is ` +
         `in ${this.#history.topic}/${place.segment.number}`;
       this.#add("strayed", first!.value, message);
@@ -180,7 +186,7 @@ class HistoryChecker {
     const [{ value, writer }] = attempts as [Attempt];
     const places = attempts.map((attempt) => this.#placeOf.get(attempt.value));
     const { segment } = places.find((place) => place !== undefined) ?? {};
-    const full = segment && this.#lives.get(segment.born);
+    const full = segment && this.#lives.get(segment.firstSegment);
     if (segment === undefined || full === undefined) return; // never appended
     const found = attempts.map((attempt) => full.offsets.get(attempt.value));
     const there = found.filter((at) => at !== undefined);
@@ -200,13 +206,13 @@ class HistoryChecker {
     }
   }
 
-  #checkSeen({ topicEpochMin, offset, reader, topicId, values }: Seen): void {
+  #checkSeen({ topicEpochMin, offset, reader, topicId, values }: ObservedFetch): void {
     for (const [index, value] of values.entries()) {
       const at = offset + index;
       const place = this.#placeOf.get(value);
       if (place === undefined) {
         this.#add("phantom", value, `was read at ${at} by ${reader}, but was never appended`);
-      } else if (place.segment.born < topicEpochMin) {
+      } else if (place.segment.firstSegment < topicEpochMin) {
         this.#add(
           "resurrected",
           value,
@@ -231,22 +237,22 @@ class HistoryChecker {
     }
   }
 
-  /** Checks that a topic id always means the same life. */
-  #isOf(topicId: string, { segment: { born } }: Place): boolean {
-    if (!this.#topicEpochById.has(topicId)) this.#topicEpochById.set(topicId, born);
-    return topicId === "" || this.#topicEpochById.get(topicId) === born;
+  /** Checks that a topic id always refers to the same topic epoch. */
+  #isOf(topicId: string, { segment: { firstSegment } }: MessageLocation): boolean {
+    if (!this.#topicEpochById.has(topicId)) this.#topicEpochById.set(topicId, firstSegment);
+    return topicId === "" || this.#topicEpochById.get(topicId) === firstSegment;
   }
 
-  #isCommitted(value: string, { segment, index }: Place): boolean {
+  #isCommitted(value: string, { segment, index }: MessageLocation): boolean {
     if (segment.count !== null) return index < segment.count;
-    const full = this.#lives.get(segment.born)!;
+    const full = this.#lives.get(segment.firstSegment)!;
     return !full.life.isCurrent || full.offsets.has(value);
   }
 
   #checkTakes({ life, entries }: FullLife): void {
     const takes = this.#history.takes.filter(({ outcome, value }) =>
       outcome === "unknown" ||
-      (outcome === "ok" && this.#placeOf.get(value!)?.segment.born === life.born)
+      (outcome === "ok" && this.#placeOf.get(value!)?.segment.firstSegment === life.firstSegment)
     );
     const { firstOffset } = this.#history.left;
     const options = { isDrained: life.isCurrent, firstOffset };
@@ -261,7 +267,7 @@ class HistoryChecker {
       const place = this.#placeOf.get(value!);
       if (place === undefined) {
         this.#add("phantom", value!, `was consumed by ${reader}, but was never appended`);
-      } else if (place.segment.born < topicEpochMin) {
+      } else if (place.segment.firstSegment < topicEpochMin) {
         const message =
           `was consumed by ${reader} from a node that knew that its topic was deleted`;
         this.#add("resurrected", value!, message);

@@ -3,10 +3,10 @@ import type { Command } from "../../server/metadata/mod.ts";
 import type { Outcome } from "../checkers/history.ts";
 import { GroundTruth, recordOf } from "./ground_truth.ts";
 import { noLosses } from "./reported_losses.ts";
-import { checkHistory, type Seen, type Sent, type SimTake } from "./topic_history.ts";
+import { checkHistory, type ObservedFetch, type Sent, type SimTake } from "./topic_history.ts";
 import { creation, sealing } from "../helpers/metadata/mod.ts";
 
-/** A scripted history of topic `t`, and what clients are told about it. */
+/** A scripted history of topic `t`, with the client responses. */
 class TopicScript {
   readonly failures: string[] = [];
   readonly trims: number[] = [];
@@ -15,7 +15,7 @@ class TopicScript {
     onFailure: (message) => this.failures.push(message),
   });
   readonly sent: Sent[] = [];
-  readonly seen: Seen[] = [];
+  readonly seen: ObservedFetch[] = [];
   readonly takes: SimTake[] = [];
   #index = 0;
   #positions = new Map<number, number>();
@@ -41,7 +41,7 @@ class TopicScript {
     this.command({ kind: "deleteTopic", topic: "t", topicEpoch });
   }
 
-  /** The writer of a segment appends these values. */
+  /** Appends these values as the segment's leader. */
   append(segment: number, ...values: string[]): void {
     const position = this.#positions.get(segment) ?? 0;
     this.#positions.set(segment, position + values.length);
@@ -56,7 +56,7 @@ class TopicScript {
     });
   }
 
-  /** A client sent these values in one request, which had this outcome. */
+  /** Records a client request with these values and this outcome. */
   request(
     outcome: Outcome,
     values: string[],
@@ -93,7 +93,7 @@ class TopicScript {
     this.takes.push(take);
   }
 
-  /** The problems that are found if the replicas hold these entries from `firstOffset` on. */
+  /** Returns the problems that the checker finds if the replicas hold these messages from `firstOffset` on. */
   problems(entries: string[], firstOffset = 0): string[] {
     assert.deepEqual(this.failures, []);
     const { groundTruth, seen, sent, takes } = this;
@@ -104,7 +104,7 @@ class TopicScript {
   }
 }
 
-/** Segment 1 has the entry `a`. Segment 2 is open and has the batch `b c`. */
+/** Segment 1 has the message `a`. Segment 2 is open and has the batch `b c`. */
 function exampleTopic(): TopicScript {
   const all = new TopicScript();
   all.create();
@@ -124,7 +124,7 @@ Deno.test("checkHistory() finds nothing in a correct history", () => {
   assert.deepEqual(all.problems(["a", "b", "c"]), []);
 });
 
-Deno.test("checkHistory() finds batches that are torn, in two segments, or at another offset than answered", () => {
+Deno.test("checkHistory() finds batches that are torn, span two segments, or are not at their acknowledged offset", () => {
   assert.deepEqual(exampleTopic().problems(["a", "b"]), ["lost: c", "torn: b", "read before"]);
   assert.deepEqual(
     exampleTopic().problems(["a", "c", "b"]).sort(),
@@ -147,7 +147,7 @@ Deno.test("checkHistory() finds batches that are torn, in two segments, or at an
   assert.deepEqual(elsewhere.problems(["a"]), ["wrong offset:"]);
 });
 
-Deno.test("checkHistory() finds a batch that a seal has divided, in a deleted topic", () => {
+Deno.test("checkHistory() finds a batch that a seal has split, in a deleted topic", () => {
   const all = new TopicScript();
   all.create();
   all.append(1, "a", "b");
@@ -158,7 +158,7 @@ Deno.test("checkHistory() finds a batch that a seal has divided, in a deleted to
   assert.deepEqual(all.problems([]), ["torn: a"]);
 });
 
-Deno.test("checkHistory() finds entries that were read and are missing, elsewhere, or were never sent", () => {
+Deno.test("checkHistory() finds fetched messages that are missing, at another offset, or were never sent", () => {
   const all = exampleTopic();
   all.append(2, "d");
   all.request("unknown", ["d"]);
@@ -168,19 +168,19 @@ Deno.test("checkHistory() finds entries that were read and are missing, elsewher
   assert.deepEqual(all.problems(["a", "b", "c"]), ["read before", "moved: b", "phantom: x"]);
 });
 
-Deno.test("checkHistory() accepts that trimmed entries are missing", () => {
+Deno.test("checkHistory() allows trimmed messages to be missing", () => {
   const all = exampleTopic();
   all.read(0, ["a"]);
   all.trim(2);
   assert.deepEqual(all.trims, [1]);
   assert.equal(all.groundTruth.trimmed, 1);
   assert.deepEqual(all.problems(["b", "c"], 1), []);
-  // The cursor may skip trimmed entries, but no others.
+  // The cursor may skip only trimmed messages.
   all.takes.splice(0, 2);
   assert.deepEqual(all.problems(["b", "c"], 1), ["skipped: b"]);
 });
 
-Deno.test("checkHistory() finds entries of a deleted topic", () => {
+Deno.test("checkHistory() finds messages of a deleted topic", () => {
   const all = exampleTopic();
   all.delete(1);
   all.create(3);
@@ -189,7 +189,7 @@ Deno.test("checkHistory() finds entries of a deleted topic", () => {
   all.take("d", 3);
   assert.equal(all.groundTruth.deleted, 1);
   assert.deepEqual(all.problems(["d"]), []);
-  // From a node that doesn't know of the deletion yet.
+  // From a node that has not applied the deletion yet.
   all.read(0, ["a"], 1);
   assert.deepEqual(all.problems(["d"]), []);
   all.read(0, ["a"], 3);
@@ -213,7 +213,7 @@ Deno.test("checkHistory() finds a topic id that was used twice", () => {
   assert.deepEqual(all.problems(["d"]), ["mixed: d"]);
 });
 
-Deno.test("checkHistory() finds an entry that a node acknowledged after it knew of the topic's deletion", () => {
+Deno.test("checkHistory() finds a message that a node acknowledged after it applied the topic's deletion", () => {
   const all = exampleTopic();
   all.append(2, "d");
   all.request("ok", ["d"], { topicEpochMin: 3 });
@@ -222,7 +222,7 @@ Deno.test("checkHistory() finds an entry that a node acknowledged after it knew 
   assert.deepEqual(all.problems([]), ["strayed: d"]);
 });
 
-Deno.test("checkHistory() finds lost acknowledged entries, even in a deleted topic", () => {
+Deno.test("checkHistory() finds lost acknowledged messages, even in a deleted topic", () => {
   const all = exampleTopic();
   all.append(2, "d");
   all.request("ok", ["d"]);
@@ -232,7 +232,7 @@ Deno.test("checkHistory() finds lost acknowledged entries, even in a deleted top
   assert.deepEqual(all.problems([]), ["lost: d"]);
 });
 
-Deno.test("GroundTruth follows commits, and a log that is shorter when it is reopened", () => {
+Deno.test("GroundTruth tracks commits, and a log that is shorter when it is reopened", () => {
   const { groundTruth, ...all } = exampleTopic();
   assert.equal(groundTruth.highWatermarkOf("t"), 1);
   groundTruth.onEvent({ kind: "commit", node: 1, partition: "t", segment: 2, length: 1 });

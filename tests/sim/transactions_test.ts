@@ -7,14 +7,14 @@ import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_clu
 
 const HOSTS = ["n1", "n2", "n3"];
 
-/** A cluster with the topic `t`, and producers that use the brokers' own calls. */
+/** Starts a cluster with the topic `t`, and returns producers that call the brokers directly. */
 async function setUp(seed: string, settings = "") {
   const cluster = await startedCluster(seed, { shape: { monitorCheckMs: 300 } });
   const { clock, machines, network } = cluster;
   assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
   const node = () => machines.find(({ state }) => state === "up")!.node!;
   const broker = () => node().broker as ClusterBroker;
-  /** Begins a transaction with these messages, each in a batch of its own. Returns what ends it. */
+  /** Begins a transaction with one batch per message. Returns a function that commits or aborts it. */
   const begin = async (transactionalId: string, ...values: string[]) => {
     const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };
     const producer = await clock.settle(broker().transactionCalls.init(transactionalId, start));
@@ -36,7 +36,7 @@ async function setUp(seed: string, settings = "") {
     using client = await SimKafkaClient.connect({ clock, network }, "reader", host);
     return await client.fetch("t", offset, { waitMs, isReadCommitted: true });
   };
-  /** All that a `read_committed` consumer gets through a node. An HTTP client must get the same. */
+  /** Returns all messages that a `read_committed` consumer gets from a node. An HTTP client must get the same. */
   const readAll = async (host: string, from = 0): Promise<string[]> => {
     const messages: (readonly [number, string])[] = [];
     for (let offset = from;;) {
@@ -57,7 +57,7 @@ async function setUp(seed: string, settings = "") {
 const many = (word: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${word}${at}`);
 
-Deno.test("Readers get committed messages only, through each node and over rollovers", async () => {
+Deno.test("Consumers get only committed messages, on every node and across rollovers", async () => {
   const { ask, begin, connectKafka, finish, readAll } = await setUp("committed only");
   assert.equal(await ask("PUT t before"), "OK");
   const endLost = await begin("lost", ...many("lost", 2 * ENTRIES_PER_SEGMENT));
@@ -77,7 +77,7 @@ Deno.test("Readers get committed messages only, through each node and over rollo
   finish();
 });
 
-Deno.test("A reader that waits behind an open transaction is woken by its end, at each node", async () => {
+Deno.test("A consumer that waits at the last stable offset wakes when the transaction ends, on every node", async () => {
   const { begin, clock, fetch, finish } = await setUp("woken");
   const end = await begin("one", "x");
   const answers: (readonly string[])[] = [];
@@ -90,7 +90,7 @@ Deno.test("A reader that waits behind an open transaction is woken by its end, a
   finish();
 });
 
-Deno.test("A transaction stays open when retention deletes its beginning, and its leader dies", async () => {
+Deno.test("A transaction stays open when retention deletes its first messages, and its leader dies", async () => {
   const { administer, ask, begin, clock, finish, machines, partition, readAll } = await setUp(
     "trimmed",
     "retention_entries=1",
@@ -113,7 +113,7 @@ Deno.test("A transaction stays open when retention deletes its beginning, and it
   finish();
 });
 
-Deno.test("Readers pass many aborted messages, and get none before its marker", async () => {
+Deno.test("Consumers skip many aborted messages, and receive none before their marker", async () => {
   const { ask, begin, clock, fetch, finish, partition, readAll } = await setUp(
     "many aborted",
   );
@@ -121,10 +121,10 @@ Deno.test("Readers pass many aborted messages, and get none before its marker", 
   const endLost = await begin("lost", ...many("lost", count));
   const endKept = await begin("kept", "kept");
   await endLost(false);
-  // One response doesn't pass all of them, and moves the consumer forward.
+  // One response doesn't skip all of them, but advances the consumer.
   const { nextOffset, values } = await clock.settle(fetch("n1", 0));
   assert.ok(values.length === 0 && nextOffset > 0 && nextOffset < count, `it is at ${nextOffset}`);
-  // Then the consumer stays where it is, and takes that for the end.
+  // Then the consumer stops advancing, and treats that as the end.
   const host = `n${partition().segments.at(-1)!.leader}`;
   const { lastStableOffset, status } = await clock.settle(fetch(host, nextOffset));
   assert.deepEqual([status, lastStableOffset], ["end", nextOffset]);

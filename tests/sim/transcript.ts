@@ -1,5 +1,5 @@
 /**
- * Records everything that happens in a simulation, as a hash and as lines of text.
+ * Records all events of a simulation, as a hash and as lines of text.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import type { LogFields, Logger, LogLevel } from "../../world/mod.ts";
 
 const FNV_OFFSET = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
-/** How many lines are kept for the report of a failure. */
+/** Number of lines that are retained for a failure report. */
 const LINES_KEPT = 400;
 
-/** One per simulation. Two runs of one seed must end with the same {@link Transcript.digest}. */
+/** The event log of one simulation. Two runs of a seed must produce the same {@link Transcript.digest}. */
 export class Transcript {
   readonly #nowMs: () => number;
   readonly #onLine: ((line: string) => void) | undefined;
@@ -49,7 +49,7 @@ export class Transcript {
     return `${hex(this.#high)}${hex(this.#low)}-${this.#events}`;
   }
 
-  /** The newest lines. */
+  /** The most recent lines. */
   get lines(): readonly string[] {
     return this.#lines.slice(-LINES_KEPT);
   }

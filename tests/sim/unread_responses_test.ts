@@ -1,6 +1,7 @@
 /**
- * Sends every HTTP route, Kafka API and text command from many clients that read no response, and measures what the
- * node keeps alive. The requests come from the server's own tables (sample_requests.ts), so a new one joins by itself.
+ * Sends every HTTP route, Kafka API and text command from many clients that never read the response, and measures the
+ * memory that the node retains. The requests come from the server's own tables (sample_requests.ts), so new ones are
+ * included automatically.
  *
  * @module
  */
@@ -18,33 +19,33 @@ import { SmallNode } from "./small_node.ts";
 const MB = 1e6;
 const LONG_BYTES = 15 * MB;
 const CLIENTS = 8;
-/** Simulated time before each measurement, in milliseconds. The early ones see requests that wait for their turn. */
+/** Simulated time before each measurement, in milliseconds. The early measurements capture queued requests. */
 const STEPS_MS = [3, 30, 2000];
 /** These samples run after the others, in this order. */
 const LATE_SAMPLES = [
-  // They use up jobs, or grow the heap, which makes each later measurement slow.
+  // These consume queue messages, or grow the heap, which slows each later measurement.
   /\/(jobs|purge|seek)|^AlterShareGroupOffsets$/,
-  // They remove what the others need.
+  // These delete resources that the other samples need.
   /^delete/i,
   /^(DELETE \/v1\/topics\/\{topic\}|DeleteTopics)$/,
 ];
 
-/** The shares in which an unread response may count. */
+/** The memory shares to which an unread response may be charged. */
 const RESPONSE_SHARES = /^(connections|request_state|responses)$/;
-/** What the simulated network takes of a response that nobody reads, in bytes. */
+/** Maximum number of bytes of an unread response that the simulated network buffers. */
 const SOCKET_BYTES_MAX = 300_000;
 
 setFlagsFromString("--expose-gc");
 const collect: () => void = runInNewContext("gc");
 
-/** The clients of one node, and the memory that they make it keep. */
+/** The clients of one node, and the memory that the node retains for them. */
 class Clients {
   readonly #small: SmallNode;
   readonly #bytesMax: number;
-  /** Live bytes without clients. */
+  /** Live heap bytes without clients. */
   #restingBytes = liveBytes();
 
-  /** @param bytesMax What may be alive at any measurement, above what is alive after the clients have left. */
+  /** @param bytesMax Limit on live bytes at any measurement, above the level after the clients have disconnected. */
   constructor(small: SmallNode, bytesMax: number) {
     this.#small = small;
     this.#bytesMax = bytesMax;
@@ -64,7 +65,7 @@ class Clients {
     for (const client of clients) client.close();
     do await clock.runFor(STEPS_MS.at(-1)!); while (small.hasWaiters);
     if (peakBytes > this.#restingBytes + bytesMax) {
-      // What stays belongs to the topic, not to the requests: its table, its queues, the simulated disk.
+      // The remaining memory belongs to the topic, not to the requests: its key index, its queues, the simulated disk.
       this.#restingBytes = liveBytes();
       const heldBytes = peakBytes - this.#restingBytes;
       assert.ok(heldBytes <= bytesMax, `${name}: ${CLIENTS} clients hold ${heldBytes} bytes`);
@@ -73,7 +74,7 @@ class Clients {
   }
 }
 
-/** Writes in pieces, so that the simulated network copies only what the node reads. */
+/** Writes in chunks, so that the simulated network copies only what the node reads. */
 async function send(client: Connection, parts: readonly Uint8Array[]): Promise<void> {
   for (const part of parts) {
     for (let at = 0; at < part.length; at += MB / 8) {
@@ -92,14 +93,14 @@ function usedBytes(): number {
   return external + heapUsed;
 }
 
-/** Collections are slow. So it returns more than is alive if that is at most `enoughBytes`. */
+/** Measures live bytes. Garbage collection is slow, so the result may be an overestimate up to `enoughBytes`. */
 function liveBytes(enoughBytes = 0): number {
-  // V8 counts dead buffers until the next collection begins.
+  // V8 counts dead buffers until the next collection starts.
   for (let round = 0; round < 2 && usedBytes() > enoughBytes; round++) collect();
   return usedBytes();
 }
 
-/** One sample, as each client sends it. */
+/** One sample, encoded for each client. */
 interface Requests {
   readonly name: string;
   readonly requests: readonly Uint8Array[];
@@ -120,8 +121,8 @@ function* requestsOf(
 }
 
 /**
- * Sends a request while its user has no room in `requestState`. Returns whether it waits. Then it lets the request run,
- * and checks that the node counts the unread response.
+ * Sends a request while its user has no capacity in `requestState`, and returns whether it waits. Then lets the request
+ * run, and checks that the node accounts for the unread response.
  */
 async function waitsForState(small: SmallNode, { name, requests }: Requests): Promise<boolean> {
   const { clock, node } = small, { memory } = node.inspect(), pool = memory.pool("requestState");
@@ -152,7 +153,7 @@ async function lengthOfRest(client: Connection): Promise<number> {
   return lengthBytes;
 }
 
-/** If one of these needs no memory any more, the test has stopped testing it. */
+/** Asserts that these samples waited for memory. Otherwise the test no longer covers them. */
 function assertWaited(waited: readonly string[], expected: readonly string[]): void {
   assert.deepEqual(expected.filter((name) => !waited.includes(name)), []);
 }
@@ -166,7 +167,7 @@ const HTTP_READERS = [
 ];
 
 for (const codec of ["zstd", "none"] as const) {
-  Deno.test(`No request keeps a long message (${codec}) for each client that doesn't read`, async () => {
+  Deno.test(`No request retains a large message (${codec}) per client that does not read`, async () => {
     const small = await SmallNode.start(1);
     const long = keyedBatch([{ key: "long", value: "x".repeat(LONG_BYTES) }], { codec });
     await small.append(long);
@@ -183,16 +184,16 @@ for (const codec of ["zstd", "none"] as const) {
   });
 }
 
-Deno.test("No request keeps state of 10,000 partitions for each client that doesn't read", async () => {
+Deno.test("No request retains the state of 10,000 partitions per client that does not read", async () => {
   const small = await SmallNode.start(PARTITIONS_MAX);
-  // The node has memory for one queue of this size, which is more than a client's share.
+  // The node has memory for one queue of this size, which exceeds a client's memory share.
   const queue = { queue: "q0", topic: "busy" };
   await small.clock.settle(small.node.broker.queues.create(queue, { isShareGroup: true }));
-  // The topic refuses a record without a key. To open 10,000 logs on the simulated disk would take 20 s.
+  // The topic rejects a record without a key. Opening 10,000 logs on the simulated disk would take 20 s.
   const records = keyedBatch([{ key: null, value: "v" }]);
   const clients = new Clients(small, 16 * MB), waited: string[] = [];
   for (const sample of requestsOf(small, { partitions: PARTITIONS_MAX, queues: 1, records })) {
-    // The pool bounds the number of those that wait for it. Only the others need the slow measurement.
+    // The pool bounds the requests that wait for it. Only the other requests need the slow measurement.
     if (await waitsForState(small, sample)) waited.push(sample.name);
     else await clients.ignoreResponses(sample);
   }
@@ -200,7 +201,7 @@ Deno.test("No request keeps state of 10,000 partitions for each client that does
   await small.finish();
 });
 
-/** The beginning of a request that announces the largest length. `null`: the sample has no body. */
+/** Returns the start of a request that declares the maximum length, or `null` if the sample has no body. */
 function startOfLargest({ encode, http, name }: SampleRequest): Uint8Array | null {
   if (http !== null && http.body === undefined) return null;
   const headers = { ...http?.headers, "content-length": `${MAX_FRAME_BYTES_MAX}` };
@@ -213,7 +214,7 @@ function startOfLargest({ encode, http, name }: SampleRequest): Uint8Array | nul
   return start;
 }
 
-Deno.test("No request of the largest length is read from each client that doesn't finish it", async () => {
+Deno.test("A node does not buffer a maximum-size request per client that does not finish sending", async () => {
   const small = await SmallNode.start(1), { clock } = small;
   const padding = new Uint8Array(3 * MB).fill(0x20);
   for (const sample of sampleRequests()) {

@@ -12,7 +12,7 @@ import { recordOf } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { OffsetReader } from "./offset_reader.ts";
 import type { Shape } from "./shape.ts";
-import type { Seen, Sent, SimTake } from "./topic_history.ts";
+import type { ObservedFetch, Sent, SimTake } from "./topic_history.ts";
 import type { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import type { Transcript } from "./transcript.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -21,22 +21,22 @@ import { producedBatch } from "../helpers/records/mod.ts";
 import type { ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 import { type Load, loadsOf } from "./loads.ts";
 
-/** How many requests a client sends at most before it opens another connection. */
+/** Maximum number of requests per connection. */
 const REQUESTS_PER_CONNECTION_MAX = 60;
 const RECONNECT_MS = 40;
-/** The longest pause after an error, in milliseconds. */
+/** Maximum backoff after an error, in milliseconds. */
 const ERROR_PAUSE_MS = 150;
-/** The longest pause between two bursts after the faults have ended, in milliseconds. */
+/** Maximum delay between two bursts after the faults have ended, in milliseconds. */
 const CALM_PAUSE_MS = 300;
-/** The share of a producer's requests that consume, where it sends many at once. */
+/** Fraction of a pipelining producer's requests that are `GET` requests. */
 const TAKE_CHANCE = 0.1;
-/** After these errors a batch is certainly not in the log. */
+/** These errors guarantee that the batch is not in the log. */
 const NOT_APPENDED: ReadonlySet<string> = new Set<ErrorName>([
   "UNKNOWN_TOPIC_OR_PARTITION",
   "NOT_LEADER_OR_FOLLOWER",
 ]);
 
-/** What the workload uses. */
+/** Dependencies of {@link Workload}. */
 export interface WorkloadParts {
   clock: SimClock;
   network: SimNetwork;
@@ -44,19 +44,19 @@ export interface WorkloadParts {
   shape: Shape;
   transcript: Transcript;
   hosts: readonly string[];
-  /** The topic ends that responses must not fall behind. */
+  /** Lower bounds for the high watermarks in responses. */
   knownHighWatermarks: KnownHighWatermarks;
-  /** The topic's life that the node on that host knows, or an older one. */
-  bornAt: (host: string, topic: string) => number;
-  /** Whether the node on that host has started, and doesn't stop. */
+  /** Returns a lower bound on the topic epoch in the metadata of the node on that host. */
+  topicEpochAt: (host: string, topic: string) => number;
+  /** Whether the node on that host has started and is not stopping. */
   isUp: (host: string) => boolean;
-  /** Called when a response is wrong. */
+  /** Called when a response is incorrect. */
   onFailure: (message: string) => void;
-  /** Called when a node answers with an error, except that it is starting or stopping. */
+  /** Called when a node returns an error, unless the node is starting or stopping. */
   onError: (message: string) => void;
 }
 
-/** What a client does at one node, before it picks another one. */
+/** A client's session with one node, until it picks another node. */
 interface Session {
   /** The client's host. */
   readonly from: string;
@@ -67,21 +67,21 @@ interface Session {
   readonly random: SeededRandom;
 }
 
-/** A connection, and a function that sends one request on it. That resolves with whether the request succeeded. */
+/** A connection, and a function that sends one request on it and resolves to whether it succeeded. */
 type Burst = [client: Pick<SimClient, "together">, request: () => Promise<boolean>];
 
-/** All clients of one simulation. */
+/** Runs these clients for one simulation, and owns their recorded requests. */
 export class Workload {
   readonly history: History;
   readonly sent: Sent[] = [];
-  readonly seen: Seen[] = [];
+  readonly seen: ObservedFetch[] = [];
   readonly takes: SimTake[] = [];
   readonly #parts: WorkloadParts;
   #isRunning = true;
   #isCalm = false;
   #running = 0;
   #numbers = 0;
-  /** The number of each value in the nodes' trace events. No two values may have the same. */
+  /** The number that represents each value in the nodes' trace events. It must be unique. */
   readonly #records = new Set<number>();
 
   constructor(parts: WorkloadParts) {
@@ -89,7 +89,7 @@ export class Workload {
     this.history = new History(() => parts.clock.nowMs());
   }
 
-  /** How many clients still run. */
+  /** Number of clients that are still running. */
   get running(): number {
     return this.#running;
   }
@@ -112,7 +112,7 @@ export class Workload {
     }
   }
 
-  /** Makes clients pause longer between requests. Called after the faults, when requests only cost time. */
+  /** Increases the clients' think time. Called after the faults, when more requests only slow the run down. */
   calm(): void {
     this.#isCalm = true;
   }
@@ -129,9 +129,9 @@ export class Workload {
     const { topic } = request;
     const sent = this.#begin(client, request, 1);
     const value = encode(sent.attempts[0]!.value);
-    const answer = await client.ask((out) => out.addPut(topic, value)).catch(() => "(closed)");
-    const outcome = answer === "OK" ? "ok" : isCertainlyNotDone(answer) ? "failed" : "unknown";
-    return this.#settle(sent, { command: "PUT", answer, outcome });
+    const response = await client.ask((out) => out.addPut(topic, value)).catch(() => "(closed)");
+    const outcome = response === "OK" ? "ok" : isCertainlyNotDone(response) ? "failed" : "unknown";
+    return this.#settle(sent, { command: "PUT", response, outcome });
   }
 
   /** Sends several values as one record batch to a node, as a producer without idempotence. */
@@ -146,56 +146,56 @@ export class Workload {
     const batch = producedBatch({ values, timestampMs: Math.floor(clock.wallMs()) });
     const response = await client.produce(topic, batch).catch(() => null);
     if (response === null) {
-      return this.#settle(sent, { command, answer: "(closed)", outcome: "unknown" });
+      return this.#settle(sent, { command, response: "(closed)", outcome: "unknown" });
     }
     const { baseOffset, errorCode, errorMessage } = response, error = errorNameOf(errorCode);
     if (error !== "NONE") {
       const outcome = NOT_APPENDED.has(error) ? "failed" : "unknown";
-      return this.#settle(sent, { command, answer: `ERR ${errorMessage} (${error})`, outcome });
+      return this.#settle(sent, { command, response: `ERR ${errorMessage} (${error})`, outcome });
     }
     sent.offset = baseOffset;
     knownHighWatermarks.note(topic, baseOffset + entries);
-    return this.#settle(sent, { command, answer: `OK ${baseOffset}`, outcome: "ok" });
+    return this.#settle(sent, { command, response: `OK ${baseOffset}`, outcome: "ok" });
   }
 
-  /** Consumes one entry (`GET`). */
+  /** Consumes one message (`GET`). */
   async take(client: SimClient, request: { topic: string; reader: string }): Promise<SimTake> {
     const { clock, transcript } = this.#parts;
     const take: SimTake = {
       ...request,
-      topicEpochMin: this.#parts.bornAt(client.host, request.topic),
+      topicEpochMin: this.#parts.topicEpochAt(client.host, request.topic),
       startMs: clock.nowMs(),
       endMs: Infinity,
       outcome: "unknown",
       value: null,
     };
     this.takes.push(take);
-    let answer: string;
+    let response: string;
     try {
-      answer = await client.ask((out) => out.addTopicRequest("GET", request.topic));
+      response = await client.ask((out) => out.addTopicRequest("GET", request.topic));
     } catch {
-      answer = "(closed)";
+      response = "(closed)";
     }
-    transcript.add(request.reader, `GET ${request.topic} → ${answer.slice(0, 80)}`);
-    this.checkError(`GET ${request.topic}`, answer);
-    if (answer.startsWith("OK ")) {
+    transcript.add(request.reader, `GET ${request.topic} → ${response.slice(0, 80)}`);
+    this.checkError(`GET ${request.topic}`, response);
+    if (response.startsWith("OK ")) {
       take.outcome = "ok";
-      take.value = answer.slice(3);
-    } else if (answer === "EMPTY") take.outcome = "empty";
-    else if (isCertainlyNotDone(answer)) take.outcome = "failed";
+      take.value = response.slice(3);
+    } else if (response === "EMPTY") take.outcome = "empty";
+    else if (isCertainlyNotDone(response)) take.outcome = "failed";
     if (take.outcome !== "unknown") take.endMs = clock.nowMs();
     return take;
   }
 
-  /** Reports an error response that clients may not get in some scenarios. */
-  checkError(request: string, answer: string): void {
-    // If a node forwards a request to one that stops, the outcome may be unknown.
+  /** Reports an error response, which some scenarios forbid. */
+  checkError(request: string, response: string): void {
+    // The outcome may be unknown if a node forwards a request to a node that is stopping.
     const isKnown = /node is (starting|stopping|shutting down)|^ERR outcome unknown: .*connection/
       .test(
-        answer,
+        response,
       );
-    if (!answer.startsWith("ERR") || isKnown) return;
-    this.#parts.onError(`${request.slice(0, 40)} → ${answer}`);
+    if (!response.startsWith("ERR") || isKnown) return;
+    this.#parts.onError(`${request.slice(0, 40)} → ${response}`);
   }
 
   #begin(
@@ -210,7 +210,7 @@ export class Workload {
     const sent = {
       topic,
       attempts,
-      topicEpochMin: this.#parts.bornAt(client.host, topic),
+      topicEpochMin: this.#parts.topicEpochAt(client.host, topic),
       offset: null,
     };
     this.sent.push(sent);
@@ -229,12 +229,12 @@ export class Workload {
 
   #settle(
     { attempts }: Sent,
-    { answer, command, outcome }: { command: string; answer: string; outcome: Outcome },
+    { response, command, outcome }: { command: string; response: string; outcome: Outcome },
   ): Outcome {
     const [{ value, writer }] = attempts as [Attempt];
     const more = attempts.length > 1 ? ` and ${attempts.length - 1} more` : "";
-    this.#parts.transcript.add(writer, `${command} ${value.slice(0, 24)}${more} → ${answer}`);
-    this.checkError(`${command} ${value}`, answer);
+    this.#parts.transcript.add(writer, `${command} ${value.slice(0, 24)}${more} → ${response}`);
+    this.checkError(`${command} ${value}`, response);
     for (const attempt of attempts) this.history.settle(attempt, outcome);
     return outcome;
   }
@@ -256,7 +256,7 @@ export class Workload {
     this.#running--;
   }
 
-  /** A producer has a connection for each protocol. Each burst uses one of them. */
+  /** Runs a producer with one connection per protocol. Each burst uses one of them. */
   async #produce(session: Session, load: Load): Promise<void> {
     const { shape } = this.#parts;
     const { from, host, name, random } = session;
@@ -282,7 +282,7 @@ export class Workload {
     };
     await this.#sendBursts(random, {
       load,
-      goesOn: () => !text.isClosed && !hasBatchFailed,
+      shouldContinue: () => !text.isClosed && !hasBatchFailed,
       nextBurst: () => random.chance(shape.batchChance) ? [kafka, sendBatch] : [text, sendText],
     });
   }
@@ -292,25 +292,29 @@ export class Workload {
     const topic = random.pick(this.#parts.shape.topics);
     await this.#sendBursts(random, {
       load,
-      goesOn: () => !client.isClosed,
+      shouldContinue: () => !client.isClosed,
       nextBurst: () => [client, () => this.take(client, { topic, reader: name }).then(isAnswered)],
     });
   }
 
-  /** Sends bursts of requests with pauses, until `goesOn` says no or a random number of requests was sent. */
+  /** Sends bursts of requests, until `shouldContinue` returns false or a random number of requests has been sent. */
   async #sendBursts(
     random: SeededRandom,
-    { goesOn, load, nextBurst }: { load: Load; goesOn: () => boolean; nextBurst: () => Burst },
+    { shouldContinue, load, nextBurst }: {
+      load: Load;
+      shouldContinue: () => boolean;
+      nextBurst: () => Burst;
+    },
   ): Promise<void> {
     const { clock, shape } = this.#parts;
     let left = 1 + random.below(REQUESTS_PER_CONNECTION_MAX);
-    while (left > 0 && this.#isRunning && goesOn()) {
+    while (left > 0 && this.#isRunning && shouldContinue()) {
       const [client, request] = nextBurst();
       const length = 1 + random.below(shape.depthMax);
       left -= length;
       const begin = () => Array.from({ length }, request);
       const done = await Promise.all(shape.isPipelined ? client.together(begin) : begin());
-      // Avoids a flood of errors while a node starts. They cost time and find nothing.
+      // Avoids a flood of errors while a node starts. They cost time and reveal no bugs.
       const thinkMsMax = Math.max(load.thinkMsMax, this.#isCalm ? CALM_PAUSE_MS : 0);
       await sleep(
         clock,
@@ -328,8 +332,8 @@ function isAnswered({ outcome }: SimTake): boolean {
 }
 
 /** Whether the response proves that the request had no effect. */
-function isCertainlyNotDone(answer: string): boolean {
-  return /^ERR unknown topic|^ERR .*Nothing was done$/.test(answer);
+function isCertainlyNotDone(response: string): boolean {
+  return /^ERR unknown topic|^ERR .*; the request was not applied: /.test(response);
 }
 
 function encode(text: string): Uint8Array {

@@ -1,9 +1,10 @@
 /**
- * The scenario `zoneOutages`. A cluster in three zones loses one whole zone after the other, and heals in between. It checks:
+ * The scenario `zoneOutages`. A cluster in three zones loses one zone at a time, and recovers in between. It checks:
  *
  * - During each outage, every partition accepts a message.
- * - After each outage, `check` becomes quiet. Then every segment is in three zones, and Raft's majority survives any zone.
- * - Every acknowledged message is at its offset in the end, and every step is one that `spec/Walrus.tla` allows.
+ * - After each outage, `check` eventually passes. Then every segment is in three zones, and the Raft quorum survives
+ *   the loss of any zone.
+ * - At the end, every acknowledged message is at its offset, and `spec/Walrus.tla` allows every step.
  *
  * @module
  */
@@ -20,24 +21,24 @@ import type { SimOptions, SimResult } from "./simulation.ts";
 import { Transcript } from "./transcript.ts";
 import { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 
-/** The zone of each node, before the seed shuffles them. In the uneven ones, not all nodes may vote. */
+/** Zone layouts, before the seed shuffles them. In the uneven layouts, not all nodes can be voters. */
 const LAYOUTS = ["aabc", "aaabc", "aabbc", "aabbcc", "aabbcc", "aaabbc"];
 const ZONES = ["a", "b", "c"];
 const TOPIC = "t";
 const PARTITIONS = 4;
 const OUTAGES = { min: 2, max: 3 };
-/** An outage lasts up to this much longer than the failover, milliseconds. Simulated nodes are lost after 2 s. */
+/** Maximum duration of an outage beyond the failover, in milliseconds. Simulated nodes are declared lost after 2 s. */
 const OUTAGE_MS_MAX = 3000;
-/** Each step must end within this simulated time. */
+/** Timeout of each step, in simulated time. */
 const STEP_MS_MAX = 30_000;
 const RETRY_MS = 200;
 /**
- * Time for nodes to reconnect after an outage, milliseconds. `check` doesn't see an outage of less than a few seconds, but
- * placement avoids its nodes sooner. So a rollover in flight may still put a segment into two zones.
+ * Time for nodes to reconnect after an outage, in milliseconds. `check` doesn't detect an outage of less than a few
+ * seconds, but placement avoids its nodes sooner. So a rollover in flight may still put a segment into two zones.
  */
 const RECONNECT_MS = 1000;
 
-/** Runs one seed to its end. */
+/** Runs one seed to completion. */
 export async function simulateZoneOutages(options: SimOptions): Promise<SimResult> {
   const simulation = new ZoneOutages(options);
   const onRejection = (event: PromiseRejectionEvent) => {
@@ -66,7 +67,7 @@ class ZoneOutages {
   readonly #faults: Record<string, number> = {};
   readonly #problems: string[] = [];
   #refusal: string | null = null;
-  /** What the present step waits for. */
+  /** The condition that the current step is waiting for. */
   #obstacle = "";
   #sent = 0;
 
@@ -168,7 +169,7 @@ class ZoneOutages {
     if (fault === "crashZone") zone.forEach((machine) => machine.crash());
   }
 
-  /** Starts all nodes, and waits until `check` is quiet. Then it verifies what `check` has said. */
+  /** Starts all nodes, and waits until `check` passes. Then verifies the placement independently. */
   async #heal(): Promise<void> {
     this.#network.healAll();
     for (const machine of this.#machines) machine.start();
@@ -182,7 +183,7 @@ class ZoneOutages {
           majorityOf(nodes.length);
       if (!survives(voters)) throw new Error(`voters ${voters} need zone ${zone}`);
       for (const { name, segments } of metadata.partitions.values()) {
-        // A sealed segment needs no majority. In the middle of a move it has four replicas.
+        // A sealed segment needs no majority. During a move it has four replicas.
         const needy = segments.find(({ count, replicas }) =>
           count === null ? !survives(replicas) : new Set(replicas.map(zoneOf)).size < ZONES.length
         );
@@ -227,7 +228,7 @@ class ZoneOutages {
   }
 
   async #compare(): Promise<void> {
-    // By the leader's metadata: a node that has just returned may not know yet what it lacks.
+    // Uses the leader's metadata, because a node that has just restarted may have stale metadata.
     const { partitions } = this.#raftLeader()!.inspect().metadata.topics.get(TOPIC)!;
     await this.#retry(() => {
       for (const partition of partitions) {

@@ -11,7 +11,7 @@ import { openTransaction } from "./open_transaction.ts";
 import { framesIn, joinFrames, type MethodName } from "./rpc_tap.ts";
 
 const ZONES = ["a", "b", "c"];
-/** Pads values, so that a response between nodes with a value is longer than any without. */
+/** Pads values, so that an inter-node response with a value is larger than any response without one. */
 const PADDING = "x".repeat(3000);
 /** Shorter than any timeout between nodes. */
 const STALL_MS = 400;
@@ -26,9 +26,9 @@ interface FetchOptions {
   partitions?: number;
 }
 
-/** A cluster in three zones with the topic `t`. Of its replicas, `follower` leads neither it nor Raft. */
+/** Starts a cluster in three zones with the topic `t`. `follower` is a replica that leads neither `t` nor Raft. */
 async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 } = {}) {
-  // `dropped`: for each method, the node that gets no such calls.
+  // `dropped` maps an RPC method to the node whose incoming requests of that method are dropped.
   const tap = {
     crossedValues: 0,
     calls: [] as MethodName[],
@@ -67,7 +67,7 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
   const { leader, replicas } = open();
   const follower = replicas.find((id) => id !== leader && id !== inspected().raft.leader)!;
 
-  /** One request to one node. It doesn't run the clock. */
+  /** Sends one request to one node, without advancing the clock. */
   const begin = async (node: number, fetchOffset: number, options: FetchOptions = {}) => {
     const { rack = zoneOf(node), partitions = 1, ...rest } = options;
     const client = await SimKafkaClient.connect(cluster, "consumer", `n${node}`);
@@ -105,7 +105,7 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
     stall: (from: number, to: number) => network.stall(`n${from}`, `n${to}`, STALL_MS),
     /** The sum of a metric over all nodes. */
     total: async (key: "consumer_same" | "consumer_cross" | "forwarded_cross") => {
-      await clock.runFor(1000); // reports are shared for a moment
+      await clock.runFor(1000); // status reports are cached briefly
       const all = machines.map(({ node }) =>
         metricValue(node!.broker, `walrus_${key}_zone_bytes_total`)
       );
@@ -115,7 +115,7 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
 }
 
 for (const nodes of [3, 6]) {
-  Deno.test(`Consumers on ${nodes} nodes read old and new messages in their zones, over rollovers`, async () => {
+  Deno.test(`Consumers on ${nodes} nodes read old and new messages in their zones, across rollovers`, async () => {
     const options = { nodes, entries: ENTRIES_PER_SEGMENT, diskMsMax: 8 };
     const { begin, clock, finish, open, put, total } = await setUp(`${nodes} nodes`, options);
     const values = Array.from({ length: 10 * ENTRIES_PER_SEGMENT + 1 }, (_, i) => `${i}`);
@@ -141,7 +141,7 @@ for (const nodes of [3, 6]) {
   });
 }
 
-Deno.test("A consumer is sent only to an available replica of the open segment", async () => {
+Deno.test("A consumer is redirected only to an available replica of the open segment", async () => {
   const { clock, fetch, finish, follower, leader, machines, open, put, total } = await setUp(
     "preferred",
     { nodes: 6 },
@@ -164,7 +164,7 @@ Deno.test("A consumer is sent only to an available replica of the open segment",
   finish();
 });
 
-Deno.test("A follower wakes a waiting consumer at once, and gets no records from the leader", async () => {
+Deno.test("A follower wakes a waiting consumer immediately, and fetches no records from the leader", async () => {
   const { begin, clock, finish, follower, put, tap } = await setUp("wake");
   for (let offset = 0; offset < 3; offset++) {
     const waiting = begin(follower, offset, { maxWaitMs: 5000 });
@@ -182,7 +182,7 @@ Deno.test("A follower wakes a waiting consumer at once, and gets no records from
 Deno.test("A follower doesn't serve its uncommitted tail", async () => {
   const { administer, ask, clock, fetch, finish, follower, leader, machines, open, other, stall } =
     await setUp("tail");
-  // Both messages are short and recent. So both are in the journal, and one read of the log returns both.
+  // Both messages are small and recent, so both are in the journal, and one read of the log returns both.
   assert.equal(await ask("PUT t committed"), "OK");
   assert.deepEqual((await fetch(follower, 0, { maxWaitMs: 500 })).values, ["committed"]);
   stall(follower, leader);
@@ -198,7 +198,7 @@ Deno.test("A follower doesn't serve its uncommitted tail", async () => {
   finish();
 });
 
-Deno.test("A follower that is behind reports no end, and no offset out of range", async () => {
+Deno.test("A lagging follower reports neither the end of the partition nor OFFSET_OUT_OF_RANGE", async () => {
   const { clock, fetch, finish, follower, leader, put, stall, tap } = await setUp("behind");
   await put("first");
   await clock.runFor(1000);
@@ -216,7 +216,7 @@ Deno.test("A follower that is behind reports no end, and no offset out of range"
   finish();
 });
 
-Deno.test("A follower whose replica stays behind forwards reads, and counts their bytes", async () => {
+Deno.test("A follower whose replica keeps lagging forwards reads, and counts their bytes", async () => {
   const { clock, fetch, finish, follower, put, tap, total } = await setUp("stuck");
   await put("first");
   await clock.runFor(1000);
@@ -235,7 +235,7 @@ Deno.test("A follower whose replica stays behind forwards reads, and counts thei
   finish();
 });
 
-Deno.test("A follower that is cut off sends its consumers away", async () => {
+Deno.test("An isolated follower redirects its consumers", async () => {
   const { clock, fetch, finish, follower, leader, network, other } = await setUp("cut off");
   network.partition([`n${follower}`], [`n${leader}`, `n${other}`]);
   let found;
@@ -253,7 +253,7 @@ Deno.test("A follower that is cut off sends its consumers away", async () => {
   finish();
 });
 
-Deno.test("Fetches that a follower refuses share one call to a stalled leader", async () => {
+Deno.test("Fetches that a follower rejects share one RPC to a stalled leader", async () => {
   const { clock, fetch, finish, follower, leader, tap } = await setUp("stalled leader");
   tap.dropped.partitionEndOffsets = leader;
   for (let i = 0; i < 2; i++) {
@@ -268,14 +268,14 @@ Deno.test("Fetches that a follower refuses share one call to a stalled leader", 
   finish();
 });
 
-Deno.test("A follower hides undecided and aborted messages from read_committed", async () => {
+Deno.test("A follower filters unstable and aborted messages for read_committed consumers", async () => {
   const cluster = await setUp("transactions");
   const { begin, clock, fetch, finish, follower, put } = cluster;
   const committed = { isolationLevel: 1 };
   const early = begin(follower, 0, { maxWaitMs: 5000 });
   const abort = await openTransaction(cluster, "lost", { t: [{ key: "key", value: "aborted" }] });
   assert.deepEqual((await clock.settle(early)).values, ["aborted"]);
-  // The stream has not told the follower of this commit yet. Only the leader's response has.
+  // The replication stream has not delivered this commit to the follower yet. Only the leader's response has.
   assert.deepEqual((await fetch(follower, 0, committed)).values, []);
   await put("plain");
   assert.deepEqual((await fetch(follower, 1, { maxWaitMs: 500 })).values, ["plain"]);
@@ -290,7 +290,7 @@ Deno.test("A follower hides undecided and aborted messages from read_committed",
   finish();
 });
 
-Deno.test("A fetch of many idle partitions costs one call to each leader", async () => {
+Deno.test("A fetch of many idle partitions costs one RPC per leader", async () => {
   const { administer, clock, fetch, finish, follower, tap } = await setUp("idle");
   const partitions = 30;
   await administer((broker) => broker.addPartitions("t", partitions));

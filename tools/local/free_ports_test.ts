@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { findFreePorts, mustBeFree } from "./free_ports.ts";
 
-Deno.test("mustBeFree() names the ports that other programs use", () => {
+Deno.test("mustBeFree() reports the ports that are in use", () => {
   const [free, used] = findFreePorts(2) as [number, number];
   const listener = Deno.listen({ hostname: "127.0.0.1", port: used });
   try {

@@ -1,5 +1,5 @@
 /**
- * A cluster of nodes on this machine.
+ * A cluster of node processes on the local host.
  *
  * @module
  */
@@ -8,34 +8,34 @@ import type { NodeMetrics } from "../../client/mod.ts";
 import type { Access } from "../../cli/common/mod.ts";
 import { LocalNode, type LocalNodeOptions, type NodeNamespace } from "./local_node.ts";
 
-/** Nodes of a local cluster, unless a test wants another number. */
+/** Default number of nodes in a local cluster. */
 export const LOCAL_NODES = 3;
-/** Long enough for a busy machine. A node that ends is noticed at once. */
+/** Long enough for a busy host. A node that exits is detected immediately. */
 const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 30_000;
 
 /** Options of {@link LocalCluster}. */
 export interface LocalClusterOptions {
-  /** Contains one data directory for each node. */
+  /** Parent directory of the nodes' data directories. */
   folder: string;
-  /** One for each node. */
+  /** The Raft port of each node. Its length is the cluster size. */
   raftPorts: readonly number[];
   clientPorts: readonly number[];
   environment?: Record<string, string>;
-  /** More variables for each node. */
+  /** Returns additional environment variables for a node. */
   environmentOf?: (nodeId: number) => Record<string, string>;
   /** See {@link LocalNodeOptions.access}. */
   access?: Access;
   /** See {@link LocalNodeOptions.script}. */
   script?: string;
-  /** The network of each node. Default: this machine's loopback. */
-  placeOf?: (nodeId: number) => NodeNamespace;
-  /** The data directory of each node of a new cluster. Default: one in `folder`. */
+  /** Returns a node's network namespace. Default: the host's loopback interface. */
+  namespaceOf?: (nodeId: number) => NodeNamespace;
+  /** Returns a node's data directory in a new cluster. Default: a subdirectory of `folder`. */
   dataDirOf?: (nodeId: number) => string;
   onLine?: (nodeId: number, line: string) => void;
 }
 
-/** Node 1 starts the cluster, the others join it. */
+/** Starts and stops the node processes for tools and tests. Node 1 bootstraps the cluster, and the others join it. */
 export class LocalCluster {
   readonly nodes: readonly LocalNode[];
   readonly #isNew: boolean;
@@ -54,7 +54,7 @@ export class LocalCluster {
       };
       if (options.access) node.access = options.access;
       if (options.script) node.script = options.script;
-      if (options.placeOf) node.place = options.placeOf(nodeId);
+      if (options.namespaceOf) node.namespace = options.namespaceOf(nodeId);
       if (i > 0) node.joinPort = options.raftPorts[0]!;
       return new LocalNode(node);
     });
@@ -65,26 +65,26 @@ export class LocalCluster {
     return this.nodes.map((node) => node.clientAddress).join(",");
   }
 
-  /** Starts all nodes, and waits until each of them knows all others. @throws {FailureError} if that takes too long. */
+  /** Starts all nodes, and waits until each one has the full membership. @throws {FailureError} on timeout. */
   async start(): Promise<void> {
     const [first, ...others] = this.nodes;
     first!.start();
-    // A new cluster begins with one node. An existing one needs a majority before any node is ready.
-    if (this.#isNew) await first!.ready({ timeoutMs: START_TIMEOUT_MS, isReady: knowsLeader });
+    // A new cluster bootstraps with one node. An existing one needs a majority before any node is ready.
+    if (this.#isNew) await first!.ready({ timeoutMs: START_TIMEOUT_MS, isReady: hasLeader });
     for (const node of others) node.start();
-    // All at once: if one has ended, the others wait for it.
+    // Wait concurrently, so that the exit of any node is detected while the others wait for it.
     const until = { timeoutMs: START_TIMEOUT_MS, isReady: this.isComplete };
     await Promise.all(this.nodes.map((node) => node.ready(until)));
   }
 
-  /** Whether the node knows a leader, and sees all nodes as voters. */
+  /** Whether the node has a Raft leader, and lists all nodes as voters. */
   readonly isComplete = (metrics: NodeMetrics): boolean => {
     const { configs } = metrics.membership_config.membership;
-    return knowsLeader(metrics) && configs.length === 1 &&
+    return hasLeader(metrics) && configs.length === 1 &&
       configs[0]!.length === this.nodes.length;
   };
 
-  /** Stops all nodes at the same time. Returns whether each one shut down gracefully. */
+  /** Stops all nodes concurrently. Returns whether all of them shut down gracefully. */
   async stop(): Promise<boolean> {
     const running = this.nodes.filter((node) => node.isRunning);
     const exits = await Promise.all(
@@ -102,7 +102,7 @@ function isEmptyOrMissing(folder: string): boolean {
   }
 }
 
-/** Whether the node knows the leader of the metadata. */
-function knowsLeader(metrics: NodeMetrics): boolean {
+/** Whether the node has a Raft leader. */
+function hasLeader(metrics: NodeMetrics): boolean {
   return metrics.current_leader !== null;
 }

@@ -1,5 +1,5 @@
 /**
- * A node as a separate process on this machine.
+ * A node that runs as a subprocess.
  *
  * @module
  */
@@ -17,10 +17,10 @@ export interface LocalNodeOptions {
   dataDir: string;
   raftPort: number;
   clientPort: number;
-  /** Raft port of a member to join. Default: the node starts a new cluster. */
+  /** Raft port of a member to join. By default, the node bootstraps a new cluster. */
   joinPort?: number;
-  /** The node's network. Default: this machine's loopback. */
-  place?: NodeNamespace;
+  /** The node's network namespace. Default: the host's loopback interface. */
+  namespace?: NodeNamespace;
   /** The script to run from source. Default: `main.ts`. */
   script?: string;
   /** Added to this process's environment. */
@@ -31,17 +31,17 @@ export interface LocalNodeOptions {
   onLine?: (line: string) => void;
 }
 
-/** A separate network for a node. Its client port is forwarded from the same port of the loopback. */
+/** A network namespace for a node. The same port on the host's loopback interface forwards to its client port. */
 export interface NodeNamespace {
   /** The address that the node listens on. */
   host: string;
   /** Address of the member to join. */
   joinHost: string;
-  /** Words that precede a command to run it in this network. */
+  /** Command prefix that runs a program in this namespace. */
   prefix: readonly string[];
 }
 
-/** How a process ended. */
+/** The exit status of a process. */
 export interface NodeExit {
   code: number;
   signal: Deno.Signal | null;
@@ -49,7 +49,7 @@ export interface NodeExit {
 
 const POLL_MS = 50;
 const POLL_TIMEOUT_MS = 1000;
-/** Log lines that an error message quotes. */
+/** Number of log lines that an error message includes. */
 const LAST_LINES_MAX = 5;
 
 interface LaunchOptions {
@@ -58,25 +58,25 @@ interface LaunchOptions {
   env: Record<string, string>;
 }
 
-/** Runs from source with this Deno, or runs the executable at `path`, with an empty `PATH` to show that it needs none. */
+/** Returns the command that runs from source, or the executable at `path`. An empty `PATH` proves it is standalone. */
 export function launchOptions(path: string | undefined, script?: string): LaunchOptions {
   if (path) return { program: resolve(path), args: [], env: { PATH: "" } };
   const root = new URL("../../", import.meta.url);
   const main = script ?? fileURLToPath(new URL("main.ts", root));
-  // Another version of the source may have other dependencies.
+  // Another checkout may have different dependencies, so prefer its deno.json.
   const beside = resolve(main, "../deno.json");
   const config = existsSync(beside) ? beside : fileURLToPath(new URL("deno.json", root));
   const args = ["run", "-q", "-A", "--config", config, main];
   return { program: Deno.execPath(), args, env: { DENO_NO_UPDATE_CHECK: "1" } };
 }
 
-/** A node that can be started again and again, with the same id, ports and data. */
+/** Owns one node process, and can restart it with the same id, ports and data directory. */
 export class LocalNode {
   readonly options: LocalNodeOptions;
   #child: Deno.ChildProcess | null = null;
   #exit: Promise<NodeExit> = Promise.resolve({ code: 0, signal: null });
   #lastLines: string[] = [];
-  /** The last answer to `METRICS`, or the error instead. */
+  /** The last `METRICS` response or error, for diagnostics. */
   #lastResponse = "";
 
   constructor(options: LocalNodeOptions) {
@@ -91,30 +91,30 @@ export class LocalNode {
     return this.#child !== null;
   }
 
-  /** Id of the process; `null` while none runs. */
+  /** The process id, or `null` if the node is not running. */
   get pid(): number | null {
     return this.#child?.pid ?? null;
   }
 
-  /** Resolves when the running process has ended. */
+  /** Resolves when the current process exits. */
   get exit(): Promise<NodeExit> {
     return this.#exit;
   }
 
-  /** Starts the process. Use `ready()` to wait until it serves. */
+  /** Starts the process. Use `ready()` to wait until it accepts requests. */
   start(): void {
     const { options } = this;
     const { program, args, env } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"), options.script);
     args.push("serve", "--node-id", `${options.nodeId}`, "--data-dir", options.dataDir);
     args.push("--raft-port", `${options.raftPort}`, "--client-port", `${options.clientPort}`);
-    const { place } = options;
-    if (place) args.push("--raft-host", place.host, "--client-host", place.host);
-    const joinHost = place?.joinHost ?? "127.0.0.1";
+    const { namespace } = options;
+    if (namespace) args.push("--raft-host", namespace.host, "--client-host", namespace.host);
+    const joinHost = namespace?.joinHost ?? "127.0.0.1";
     if (options.joinPort !== undefined) args.push("--join", `${joinHost}:${options.joinPort}`);
-    const [command, ...before] = [...place?.prefix ?? [], program];
+    const [command, ...before] = [...namespace?.prefix ?? [], program];
     const child = new Deno.Command(command!, {
       args: [...before, ...args],
-      env: { ...place?.prefix ? {} : env, ...options.environment }, // A prefix needs PATH.
+      env: { ...namespace?.prefix ? {} : env, ...options.environment }, // A prefix needs PATH.
       stdin: "null",
       stdout: "null",
       stderr: "piped",
@@ -124,7 +124,7 @@ export class LocalNode {
     this.#exit = this.#watch(child);
   }
 
-  /** Waits until the node answers and `isReady` returns true. @throws {FailureError} if the node ends or takes too long. */
+  /** Waits until the node responds and `isReady` returns true. @throws {FailureError} on exit or timeout. */
   async ready(options: {
     timeoutMs: number;
     isReady?: (metrics: NodeMetrics) => boolean;
@@ -132,7 +132,9 @@ export class LocalNode {
     const endMs = performance.now() + options.timeoutMs;
     while (performance.now() < endMs) {
       if (this.#child === null) {
-        throw new FailureError(`Node ${this.options.nodeId} ended: ${this.#lastLines.join(" | ")}`);
+        throw new FailureError(
+          `Node ${this.options.nodeId} exited: ${this.#lastLines.join(" | ")}`,
+        );
       }
       const metrics = await this.#fetchMetrics();
       if (metrics !== null && (options.isReady?.(metrics) ?? true)) return metrics;
@@ -144,16 +146,16 @@ export class LocalNode {
     );
   }
 
-  /** Sends a signal. Does nothing if the process has ended. */
+  /** Sends a signal. Does nothing if the process has exited. */
   signal(signal: Deno.Signal): void {
     try {
       this.#child?.kill(signal);
     } catch {
-      // It has just ended.
+      // The process has just exited.
     }
   }
 
-  /** Kills the process, and waits until it has ended. */
+  /** Kills the process, and waits until it exits. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
     await this.#exit;
@@ -201,7 +203,7 @@ export class LocalNode {
   }
 }
 
-/** Gets in although there may be users. A node whose disk is full starts without a token. */
+/** Returns owner credentials, which work even if users exist. A node with a full disk starts without a token. */
 function ownerOf(dataDir: string): Access | null {
   // Benchmarks also start older versions, which have no socket.
   if (!hasOwnerSocket(dataDir)) return null;

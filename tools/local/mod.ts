@@ -1,5 +1,5 @@
 /**
- * Nodes as processes of this machine, for the local cluster, the demonstration and tests.
+ * Runs nodes as local subprocesses, for `deno task cluster`, the demo and tests.
  *
  * @module
  */

@@ -1,5 +1,5 @@
-// Kafka's own clients as a load for transactions.ts. It lives for all rounds, so that its code is compiled once. Each line of
-// its input is a load, and is answered with the number of messages and the seconds that they took:
+// Generates load for transactions.ts with the Kafka clients. One process serves all rounds, so JIT compilation happens
+// only once. Each input line describes a load. The response is the number of messages and the elapsed seconds:
 //   BOOTSTRAP TOPIC idempotent|transactional SECONDS
 //   BOOTSTRAP TOPIC read_committed|read_uncommitted MESSAGES
 
@@ -13,7 +13,7 @@ import org.apache.kafka.common.serialization.*;
 public class Rates {
   static final byte[] VALUE = new byte[726];
   static final long COMMIT_EVERY_NS = 100_000_000;
-  /** A reader is so fast that one pass is too short to measure. */
+  /** A single pass of the consumer is too short to measure. */
   static final int PASSES = 2;
 
   public static void main(String[] args) throws Exception {
@@ -32,7 +32,7 @@ public class Rates {
     try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
       if (isTransactional) producer.initTransactions();
       var record = new ProducerRecord<byte[], byte[]>(topic, VALUE);
-      // Kafka may refuse the first batch for a new partition, and take the next one. Then the producer is stuck.
+      // Kafka may reject the first batch for a new partition but accept the next one, which blocks the producer.
       if (isTransactional) producer.beginTransaction();
       int partitions = producer.partitionsFor(topic).size();
       for (int p = 0; p < partitions; p++) producer.send(new ProducerRecord<>(topic, p, null, VALUE)).get();

@@ -1,10 +1,10 @@
-// Kafka's share consumers as a load for queues.ts. They live for all rounds, since joining a group takes seconds. Each
-// line of the input is a round:
-//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL fill MESSAGES   writes so many, while the consumers wait
-//   BOOTSTRAP TOPIC RECORDS_OF_A_POLL work MESSAGES   they take and accept them
-// They accept with commitSync(). A message counts when the server has confirmed that.
-// The answer to `work` is messages per second. Its first and last tenth don't count: consumers fetch ahead while they
-// wait, and in the end some partitions are empty.
+// Generates load for queues.ts with Kafka share consumers. They stay alive for all rounds, because joining a group
+// takes seconds. Each input line is a command:
+//   BOOTSTRAP TOPIC RECORDS_PER_POLL fill MESSAGES   produces the messages while the consumers wait
+//   BOOTSTRAP TOPIC RECORDS_PER_POLL work MESSAGES   the consumers acquire and accept them
+// They acknowledge with commitSync(). A message counts once the server has confirmed its acknowledgement.
+// The response to `work` is messages per second. It excludes the first and last tenth, because consumers prefetch while
+// they wait, and some partitions are empty near the end.
 
 import java.time.Duration;
 import java.util.*;
@@ -52,7 +52,7 @@ public class Shares {
     producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new ByteArraySerializer(), new ByteArraySerializer());
     var settings = new HashMap<String, Object>(
         Map.of("bootstrap.servers", bootstrap, "group.id", topic, "max.poll.records", pollRecords));
-    // Otherwise Kafka gives out whole batches, and so more than was asked for.
+    // Otherwise Kafka delivers complete batches, which can exceed the requested number of records.
     if (pollRecords != USUAL_POLL) settings.put("share.acquire.mode", "record_limit");
     for (int i = 0; i < CONSUMERS; i++) new Thread(() -> consume(settings)).start();
   }
@@ -61,14 +61,14 @@ public class Shares {
     int partitions = producer.partitionsFor(topic).size();
     for (int i = 0; i < count; i++) {
       var sent = producer.send(new ProducerRecord<>(topic, i % partitions, null, VALUE));
-      // Kafka may refuse the first batch for a new partition, and take the next one. Then the producer is stuck.
+      // Kafka may reject the first batch for a new partition but accept the next one, which blocks the producer.
       if (i < partitions || i >= count - partitions) sent.get();
     }
     return count;
   }
 
   synchronized double work(long count) throws InterruptedException {
-    accepted -= wanted; // a poll of the round before may have got some of these
+    accepted -= wanted; // a poll in the previous round may have acquired some of these
     wanted = count;
     firstCount = 0;
     perSecond = 0;
@@ -94,7 +94,7 @@ public class Shares {
     }
   }
 
-  /** Counts what the server has confirmed as accepted. Returns when there is more to do. */
+  /** Counts the accepts that the server has confirmed. Returns when there is more work. */
   synchronized void note(int count) {
     accepted += count;
     if (firstCount == 0 && count > 0 && accepted >= 0.1 * wanted) {

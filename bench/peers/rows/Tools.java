@@ -1,7 +1,7 @@
-// Kafka's own load tools for kafka.ts, in one process, so that their code is compiled once. Each line of the input is a
-// load, and is answered with what the tool reports:
+// Runs Kafka's performance tools for kafka.ts in one process, so JIT compilation happens only once. Each input line
+// describes a load. The response contains the tool's results:
 //   BOOTSTRAP TOPIC produce MESSAGES BYTES   messages per second, and the p99 in milliseconds
-//   BOOTSTRAP TOPIC consume MESSAGES         messages per second with and without joining a new group, and how many it read
+//   BOOTSTRAP TOPIC consume MESSAGES         messages per second with and without the group join, and the count
 
 import java.io.*;
 import java.util.*;
@@ -20,7 +20,7 @@ public class Tools {
       var output = new ByteArrayOutputStream();
       System.setOut(new PrintStream(output, true));
       if (words[2].equals("produce")) {
-        // The small buffer keeps the producer's own queue out of the p99: 16 batches wait at a time.
+        // The small buffer keeps the producer's queueing delay out of the p99. It holds 16 batches.
         ProducerPerformance.main((common + " --record-size " + words[4] + " --throughput -1 --command-property acks=all"
             + " batch.size=65536 linger.ms=5 buffer.memory=1048576").split(" "));
         var found = PRODUCED.matcher(output.toString());

@@ -1,5 +1,5 @@
 /**
- * Rows with small appends from the load generator, in each server's own protocol.
+ * Rows in which the load generator sends small appends, in each server's native protocol.
  *
  * @module
  */
@@ -8,16 +8,16 @@ import { PartitionWriters } from "../../scaling/partition_writers.ts";
 import { inTurn } from "../comparison.ts";
 import { generate, MEMORY, type Row, type Turn } from "../row.ts";
 import { leaderPort } from "../topics.ts";
-import { KafkaDialect, KafkaPartitionsDialect } from "../wire/kafka_dialect.ts";
-import { PartitionsDialect, TOPIC } from "../wire/walrus_dialect.ts";
+import { KafkaPartitionsProtocol, KafkaProtocol } from "../wire/kafka_protocol.ts";
+import { PartitionsProtocol, TOPIC } from "../wire/walrus_protocol.ts";
 
-/** The load on many partitions. */
+/** Parameters of the many-partition load. */
 export const SPREAD = { connections: 64, group: 64, sizeBytes: 100 } as const;
 
-/** Deletes what the turn before has written: Redis keeps it in memory. */
-const emptyTopic = ({ dialect, server }: Turn) => dialect.prepare(server.ports[0]!);
+/** Deletes the previous turn's data, because Redis retains it in memory. */
+const emptyTopic = ({ protocol, server }: Turn) => protocol.prepare(server.ports[0]!);
 
-/** A closed loop. The generator shares the processors with the servers. */
+/** Closed-loop single appends. The generator shares the CPUs with the servers. */
 export const put: Row = {
   title: "single appends of 726 B on 256 connections, with 1 and 16 in flight on each",
   peers: ["redis"],
@@ -30,25 +30,25 @@ export const put: Row = {
     await emptyTopic(turn);
     for (const group of [1, 16]) {
       const name = `256 × ${group}`;
-      await generate(turn, { name, dialect: turn.dialect, connections: 256, group });
+      await generate(turn, { name, protocol: turn.protocol, connections: 256, group });
     }
   },
 };
 
-/** Batches by Kafka's protocol. */
+/** Batch appends over the Kafka protocol. */
 export const append: Row = {
   title: "Produce with 100 messages of 726 B, on 64 connections with 4 in flight on each",
   compared: ["messages/s"],
   goals: { "messages/s": ["≥", 800_000] },
   async load(turn) {
     await emptyTopic(turn);
-    await generate(turn, { dialect: new KafkaDialect(TOPIC, 100), connections: 64, group: 4 });
+    await generate(turn, { protocol: new KafkaProtocol(TOPIC, 100), connections: 64, group: 4 });
   },
 };
 
-/** An open loop: requests are sent whether earlier ones were answered or not. */
+/** Open-loop appends: requests are sent on schedule, regardless of outstanding responses. */
 export const latency: Row = {
-  title: "single appends of 726 B at fixed times, on 64 connections",
+  title: "single appends of 726 B at a fixed rate, on 64 connections",
   peers: ["redis"],
   isPinned: true,
   compared: ["5,000/s: p99 ms", "20,000/s: p99 ms"],
@@ -56,14 +56,14 @@ export const latency: Row = {
   prepare: emptyTopic,
   async load(turn) {
     const ports = [await leaderPort(turn.server, TOPIC)];
-    const plan = { dialect: turn.dialect, ports, connections: 64, group: 1, processor: 0 };
+    const plan = { protocol: turn.protocol, ports, connections: 64, group: 1, processor: 0 };
     for (const rate of [5000, 20_000]) {
       await generate(turn, { ...plan, rate, name: `${rate.toLocaleString("en")}/s` });
     }
   },
 };
 
-/** Each message goes to another partition. Connections are spread over the nodes, whoever leads their partitions. */
+/** Each message goes to a different partition. Connections are spread over the nodes, regardless of leadership. */
 export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: number }): Row {
   const [one, many] = ["one: messages/s", "many: messages/s"];
   const where = nodes === 1 ? "one node" : "three nodes";
@@ -78,7 +78,7 @@ export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: 
     goals: {
       "many ÷ other's one": ["≥", nodes === 1 ? 0.5 : 0.4],
       "one ÷ other's one": ["≥", 1],
-      "many: µs a message": ["≤", nodes === 1 ? 3 : 10],
+      "many: µs per message": ["≤", nodes === 1 ? 3 : 10],
       [MEMORY]: ["≤", 350],
     },
     async prepare(turn) {
@@ -87,33 +87,33 @@ export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: 
     },
     async load(turn) {
       for (const name of inTurn(["one", "many"], turn.round)) {
-        const dialect = name === "one"
-          ? new KafkaPartitionsDialect(TOPIC, { batches: SPREAD.group, partitions: 1 })
-          : new KafkaPartitionsDialect(name, { batches: SPREAD.group, partitions });
-        // Messages move from the journal to their partitions in waves, which a short load could miss.
+        const protocol = name === "one"
+          ? new KafkaPartitionsProtocol(TOPIC, { batches: SPREAD.group, partitions: 1 })
+          : new KafkaPartitionsProtocol(name, { batches: SPREAD.group, partitions });
+        // Messages are flushed from the journal to their partitions in bursts, which a short load could miss.
         const seconds = name === "one" ? turn.seconds : 2 * turn.seconds;
-        const { mib } = await generate(turn, { ...SPREAD, group: 1, dialect, name, seconds });
+        const { mib } = await generate(turn, { ...SPREAD, group: 1, protocol, name, seconds });
         if (name === "many") turn.keep(MEMORY, mib);
       }
     },
   };
 }
 
-/** The names of a topic's partitions, as `PUT` takes them. */
+/** Returns the partition names of a topic, in the format of `PUT`. */
 export function partitionsOf(topic: string, length: number): string[] {
   return Array.from({ length }, (_, i) => i === 0 ? topic : `${topic}/${i}`);
 }
 
-/** Creates a topic, and waits until each partition has taken a message. */
+/** Creates a topic, and waits until each partition has accepted a message. */
 export async function openPartitions(
   { server: { ports } }: Turn,
   { partitions, topic }: { topic: string; partitions: number },
 ): Promise<void> {
-  await new PartitionsDialect(topic, partitions).prepare(ports[0]!);
+  await new PartitionsProtocol(topic, partitions).prepare(ports[0]!);
   const writers = await PartitionWriters.connect(ports.map((port) => `127.0.0.1:${port}`), {
     connections: SPREAD.connections,
     partitions: partitionsOf(topic, partitions),
     payload: new Uint8Array(SPREAD.sizeBytes),
   });
-  await writers.untilAllTook().finally(() => writers.close());
+  await writers.untilAllAccepted().finally(() => writers.close());
 }

@@ -1,5 +1,5 @@
 /**
- * The row that tells what commits of offsets cost.
+ * The row that measures the cost of offset commits.
  *
  * @module
  */
@@ -13,20 +13,20 @@ const CLIENTS = 100;
 const GROUPS = 1000;
 const PARTITIONS = 10;
 
-/** For one node, which is the coordinator of all groups. */
+/** Runs on a single node, which is the coordinator of all groups. */
 export const commits: Row = {
   title: "100 clients that commit 1 or 10 offsets, for 1,000 groups",
   load: (turn) =>
     withTopic(turn.server, { partitions: PARTITIONS }, async (topic) => {
       for (const offsets of [1, PARTITIONS]) {
         const { result: count, us } = await metered(turn, () => commit(turn, topic, offsets));
-        turn.keep(named(`by ${offsets}`, "commits/s"), count / turn.seconds);
-        turn.keep(named(`by ${offsets}`, "µs a commit"), us / count);
+        turn.keep(named(`batch of ${offsets}`, "commits/s"), count / turn.seconds);
+        turn.keep(named(`batch of ${offsets}`, "µs per commit"), us / count);
       }
     }),
 };
 
-/** Commits until the time is up, and returns how often. */
+/** Commits until the deadline, and returns the number of commits. */
 async function commit({ seconds, server }: Turn, topic: string, offsets: number): Promise<number> {
   const endMs = performance.now() + seconds * 1000;
   let count = 0;
@@ -41,7 +41,7 @@ async function commit({ seconds, server }: Turn, topic: string, offsets: number)
       const groupId = `group-${Math.floor(Math.random() * GROUPS)}`;
       const request = { groupId, memberId: "", topics: [{ name: topic, partitions }] };
       const { errorCode } = (await kafka.ask("OffsetCommit", 7, request)).topics[0]!.partitions[0]!;
-      if (errorCode !== 0) throw new Error(`A commit has failed with the error ${errorCode}.`);
+      if (errorCode !== 0) throw new Error(`A commit failed with error code ${errorCode}.`);
     }
     kafka.close();
   }));

@@ -1,5 +1,5 @@
 /**
- * Rows with Kafka's protocol and one partition, beside a Kafka that answers before it syncs.
+ * Rows that use the Kafka protocol and one partition. The peer is Kafka, which acknowledges before it syncs.
  *
  * @module
  */
@@ -8,27 +8,27 @@ import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
 import { generate, MEMORY, MESSAGE_BYTES, metered, type Row } from "../row.ts";
 import { fill, leaderPort } from "../topics.ts";
-import { KafkaDialect } from "../wire/kafka_dialect.ts";
+import { KafkaProtocol } from "../wire/kafka_protocol.ts";
 
 const TOPIC = "batches";
-/** So many fill a batch of 64 KiB in Kafka's producer. */
+/** Number of messages in a 64 KiB batch of the Kafka producer. */
 const BATCH_MESSAGES = 89;
-/** What a consumer reads, for each second of a turn. It is the same for all servers, since joining takes a fixed time. */
+/** Messages that a consumer reads per second of a turn. It is equal for all servers, because the join time is fixed. */
 const READ_MESSAGES_PER_SECOND = 600_000;
-/** Consumers in a turn, one after the other. A single one is done so soon that one pause of Java decides the round. */
+/** Number of consecutive consumers per turn. With only one, a single JVM pause would dominate the round. */
 const CONSUMERS = 3;
 const TOOLS = new URL("./Tools.java", import.meta.url);
 
-const dialect = () => new KafkaDialect(TOPIC, BATCH_MESSAGES);
+const protocol = () => new KafkaProtocol(TOPIC, BATCH_MESSAGES);
 
 /** `kafka-producer-perf-test.sh`. */
 export const producer: Row = {
-  title: "Kafka's own producer, batches of 64 KiB, messages of 726 B",
+  title: "Java producer, batches of 64 KiB, messages of 726 B",
   peers: ["kafka"],
   java: TOOLS,
-  compared: ["messages/s", "µs a message"],
+  compared: ["messages/s", "µs per message"],
   goals: { "messages/s ÷ kafka": ["≥", 1] },
-  prepare: ({ server }) => dialect().prepare(server.ports[0]!),
+  prepare: ({ server }) => protocol().prepare(server.ports[0]!),
   async load(turn) {
     const { counts, java, keep, server } = turn, count = counts.of(TOPIC);
     const ask = () => java.ask(server, TOPIC, "produce", count, MESSAGE_BYTES);
@@ -36,20 +36,20 @@ export const producer: Row = {
     counts.note(TOPIC, perSecond!);
     keep("messages/s", perSecond!);
     keep("p99 ms", p99Ms!);
-    keep("µs a message", us / count);
+    keep("µs per message", us / count);
     keep(MEMORY, mib);
   },
 };
 
-/** `kafka-consumer-perf-test.sh`. The messages are in the page cache, if the server has left them there. */
+/** `kafka-consumer-perf-test.sh`. The messages are in the page cache, unless the server has evicted them. */
 export const consumer: Row = {
-  title: "Kafka's own consumer, from the beginning, in a new group without a rebalance delay",
+  title: "Java consumer, from the earliest offset, in a new group without a rebalance delay",
   peers: ["kafka"],
   java: TOOLS,
   compared: ["messages/s", "messages/s after joining"],
   goals: { "messages/s ÷ kafka": ["≥", 1.2] },
   async prepare({ seconds, server }) {
-    await dialect().prepare(server.ports[0]!);
+    await protocol().prepare(server.ports[0]!);
     const value = crypto.getRandomValues(new Uint8Array(MESSAGE_BYTES));
     const message = { timestampMs: Date.now(), key: null, value, headers: [] };
     const all = Array.from({ length: BATCH_MESSAGES }, (_, offset) => ({ ...message, offset }));
@@ -70,24 +70,24 @@ export const consumer: Row = {
     });
     keep("messages/s", CONSUMERS * count / allSeconds);
     keep("messages/s after joining", CONSUMERS * count / joinedSeconds);
-    keep("µs a message", us / (CONSUMERS * count));
+    keep("µs per message", us / (CONSUMERS * count));
     keep(MEMORY, mib);
   },
 };
 
-/** What a producer would get that needs no processor itself. */
+/** The throughput that a producer with no CPU cost of its own would reach. */
 export const load: Row = {
-  title: "one Produce request of 64 KiB again and again, 5 in flight",
+  title: "a repeated Produce request of 64 KiB, 5 in flight",
   peers: ["kafka"],
-  compared: ["batches/s", "µs a batch"],
+  compared: ["batches/s", "µs per batch"],
   goals: {
     "batches/s": ["≥", 5000],
-    "µs a batch": ["≤", 130],
+    "µs per batch": ["≤", 130],
     [MEMORY]: ["≤", 143], // 150 MB
   },
-  prepare: ({ server }) => dialect().prepare(server.ports[0]!),
+  prepare: ({ server }) => protocol().prepare(server.ports[0]!),
   async load(turn) {
     const plan = { connections: 1, group: 5, ports: [await leaderPort(turn.server, TOPIC)] };
-    turn.keep(MEMORY, (await generate(turn, { ...plan, dialect: dialect(), unit: "batch" })).mib);
+    turn.keep(MEMORY, (await generate(turn, { ...plan, protocol: protocol(), unit: "batch" })).mib);
   },
 };

@@ -1,7 +1,7 @@
 /**
- * Workers that take jobs and accept them: over HTTP, and with the protocol of NATS JetStream. Each has a connection, and
- * waits until the server has confirmed its acknowledgements. They write the protocols themselves, so that the two cores are
- * left to the servers.
+ * Workers that acquire and accept messages, over HTTP or the NATS JetStream protocol. Each has its own connection, and
+ * waits until the server confirms its acknowledgements. They implement the protocols directly, to leave the two cores
+ * to the servers.
  *
  * @module
  */
@@ -10,25 +10,25 @@ import { WalrusClient } from "../../../client/mod.ts";
 import type { JobResults, Jobs } from "../../../server/protocols/http/api.ts";
 import type { Connection } from "../../../world/mod.ts";
 import { RealNetwork } from "../../../world/real/mod.ts";
-import { PATIENT } from "../../../tests/helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../../../tests/helpers/client/mod.ts";
 
-/** Each job. */
+/** The payload of every message. */
 export const VALUE: string = "abcdefghijklmnopqrstuvwxyz".repeat(28).slice(0, 726);
 
 const CONNECT_TIMEOUT_MS = 10_000;
 const BUFFER_BYTES = 2 * 1024 * 1024;
-/** Messages that are sent to NATS before their confirmations are read. */
+/** Number of messages that are sent to NATS before their confirmations are read. */
 const PUBLISHED_TOGETHER = 500;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
-/** One connection to a queue. */
+/** A worker's connection to a queue. */
 export interface Worker extends Disposable {
-  /** Takes up to so many jobs, and accepts them. Returns their number. */
+  /** Acquires up to the given number of messages, and accepts them. Returns their number. */
   finish(count: number): Promise<number>;
 }
 
-/** Lets the workers finish a number of jobs together, `each` in a request. They must be there. */
+/** Has the workers process a total number of messages, `each` per request. The messages must already exist. */
 export async function finishAll(
   workers: readonly Worker[],
   { count, each }: { count: number; each: number },
@@ -44,7 +44,9 @@ export async function finishAll(
   }));
 }
 
-/** Lets loops of the TypeScript client finish so many jobs. `measure` covers the time until the last confirmation. */
+/**
+ * Processes messages with the TypeScript client's worker loop. `measure` covers the time until the last confirmation.
+ */
 export async function finishInLoops(
   port: number,
   { count, loops, measure, topic }: {
@@ -54,12 +56,12 @@ export async function finishInLoops(
     measure(finish: () => Promise<void>): Promise<void>;
   },
 ): Promise<void> {
-  await using client = await WalrusClient.connect(`127.0.0.1:${port}`, PATIENT);
+  await using client = await WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT);
   const queue = client.queue(topic, "workers"), handled = Promise.withResolvers<void>();
   let left = count;
   const loop = async () => {
     for await (const job of queue) {
-      if (job.value!.length !== VALUE.length) throw new Error("A job is wrong.");
+      if (job.value!.length !== VALUE.length) throw new Error("Unexpected payload.");
       if (--left === 0) handled.resolve();
     }
   };
@@ -73,7 +75,7 @@ export async function finishInLoops(
   });
 }
 
-/** A connection whose answers are lines, and texts of a known length. */
+/** A connection whose responses consist of lines and strings of known length. */
 class TextConnection {
   readonly #connection: Connection;
   readonly #bytes = new Uint8Array(BUFFER_BYTES);
@@ -95,7 +97,7 @@ class TextConnection {
     return this.#connection.write(ENCODER.encode(text));
   }
 
-  /** With its end. */
+  /** Reads a line, including its terminator. */
   async line(): Promise<string> {
     for (;; await this.#read()) {
       const at = this.#bytes.subarray(this.#start, this.#end).indexOf(0x0a);
@@ -117,7 +119,7 @@ class TextConnection {
     this.#end -= this.#start;
     this.#start = 0;
     const count = await this.#connection.read(this.#bytes.subarray(this.#end));
-    if (count === null) throw new Error("The server has closed the connection.");
+    if (count === null) throw new Error("The server closed the connection.");
     this.#end += count;
   }
 
@@ -126,7 +128,7 @@ class TextConnection {
   }
 }
 
-/** A worker of Walrus. */
+/** A Walrus worker that uses HTTP. */
 export async function httpWorker(port: number, topic: string): Promise<Worker> {
   const connection = await TextConnection.open(port);
   const post = async <T>(action: string, body = ""): Promise<T> => {
@@ -145,7 +147,7 @@ export async function httpWorker(port: number, topic: string): Promise<Worker> {
     async finish(count) {
       const { jobs } = await post<Jobs>(`take?count=${count}&waitMs=1000`);
       if (jobs.length === 0) return 0;
-      if (jobs.some(({ value }) => value !== VALUE)) throw new Error("A job is wrong.");
+      if (jobs.some(({ value }) => value !== VALUE)) throw new Error("Unexpected payload.");
       const receipts = jobs.map(({ receipt }) => receipt);
       const { results } = await post<JobResults>("accept", JSON.stringify({ receipts }));
       if (results.some(({ code }) => code !== "done")) throw new Error(JSON.stringify(results));
@@ -155,7 +157,7 @@ export async function httpWorker(port: number, topic: string): Promise<Worker> {
   };
 }
 
-/** A worker of a stream with the retention `workqueue`, through one durable pull consumer. */
+/** A NATS worker for a stream with `workqueue` retention, which uses one durable pull consumer. */
 export class NatsWorker implements Worker {
   readonly #connection: TextConnection;
   readonly #stream: string;
@@ -172,12 +174,12 @@ export class NatsWorker implements Worker {
     return worker;
   }
 
-  /** Creates the stream and its consumer, unless they exist, and appends so many jobs. */
+  /** Creates the stream and its consumer if necessary, and appends the given number of messages. */
   async fill(count: number): Promise<void> {
     const name = this.#stream;
     const stream = { name, subjects: [name], storage: "file", retention: "workqueue" };
     await this.#ask([`$JS.API.STREAM.CREATE.${name}`], JSON.stringify(stream));
-    // As many may be taken at once as from four partitions of ours.
+    // Allow as many unacknowledged messages as four Walrus partitions do.
     const config = { durable_name: "workers", ack_policy: "explicit", max_ack_pending: 8000 };
     const consumer = JSON.stringify({ stream_name: name, config });
     await this.#ask([`$JS.API.CONSUMER.CREATE.${name}.workers`], consumer);
@@ -189,20 +191,20 @@ export class NatsWorker implements Worker {
   async finish(count: number): Promise<number> {
     const next = `$JS.API.CONSUMER.MSG.NEXT.${this.#stream}.workers`;
     const jobs = await this.#ask([next], `{"batch":${count}}`, count);
-    if (jobs.some(({ body }) => body !== VALUE)) throw new Error("A job is wrong.");
+    if (jobs.some(({ body }) => body !== VALUE)) throw new Error("Unexpected payload.");
     await this.#ask(jobs.map(({ replyTo }) => replyTo), "+ACK");
     return count;
   }
 
-  /** Sends the body to all these subjects in one write, and reads the answers. */
-  async #ask(subjects: readonly string[], body: string, answers = subjects.length) {
+  /** Sends the body to all subjects in one write, and reads the responses. */
+  async #ask(subjects: readonly string[], body: string, responses = subjects.length) {
     const connection = this.#connection;
     await connection.write(
       subjects.map((subject) => `PUB ${subject} ${this.#inbox} ${body.length}\r\n${body}\r\n`)
         .join(""),
     );
     const all: { replyTo: string; body: string }[] = [];
-    while (all.length < answers) {
+    while (all.length < responses) {
       const line = await connection.line();
       if (line.startsWith("PING")) await connection.write("PONG\r\n");
       if (line.startsWith("-ERR")) throw new Error(line);

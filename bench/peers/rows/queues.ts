@@ -1,19 +1,19 @@
 /**
- * Rows in which 20 workers take and accept messages of 726 bytes. Each waits until its acknowledgements are confirmed. The
- * messages are written before, which isn't measured.
+ * Rows in which 20 workers acquire and accept messages of 726 bytes. Each worker waits until its acknowledgements are
+ * confirmed. The messages are produced before the measurement starts.
  *
  * @module
  */
 
 import { WalrusClient } from "../../../client/mod.ts";
-import { PATIENT } from "../../../tests/helpers/client/mod.ts";
-import { processorUsOf } from "../../../tests/process_usage.ts";
+import { LONG_TIMEOUT } from "../../../tests/helpers/client/mod.ts";
+import { cpuTimeUsOf } from "../../../tests/process_usage.ts";
 import { inTurn } from "../comparison.ts";
 import { generate, metered, named, type Ratio, type Row, type Turn } from "../row.ts";
 import { createTopic } from "../topics.ts";
 import type { Server } from "../wire/server.ts";
 import { runProgram } from "../wire/tools.ts";
-import { PartitionsDialect } from "../wire/walrus_dialect.ts";
+import { PartitionsProtocol } from "../wire/walrus_protocol.ts";
 import { openPartitions, partitionsOf, SPREAD } from "./appends.ts";
 import {
   finishAll,
@@ -29,17 +29,17 @@ const TOPIC = "jobs";
 const WORKERS = 20;
 const PARTITIONS = 4;
 const APPENDED_TOGETHER = 1000;
-/** Jobs for each worker in a turn. A new loop begins with small batches, and the row is about its steady rate. */
+/** Messages per worker and turn. A new worker loop starts with small batches, but the row measures the steady state. */
 const LOOP_JOBS_MIN = 1000;
 const BACKLOGS = { thousand: 1000, million: 1_000_000 } as const;
 
 const rateOf = (load: string) => named(load, "messages/s");
 const isNats = ({ name }: Turn) => name.startsWith("nats");
 
-/** @param each Messages in a poll. */
+/** @param each Number of messages per poll. */
 export function sharesBy(each: number): Row {
   return {
-    title: `Java's share consumers, ${each} messages in a poll`,
+    title: `Java share consumers, ${each} messages per poll`,
     peers: ["kafka"],
     feature: FEATURE,
     java: new URL("./Shares.java", import.meta.url),
@@ -50,31 +50,34 @@ export function sharesBy(each: number): Row {
       const { counts, java, keep, server } = turn, count = counts.of(TOPIC);
       const ask = (step: string) => java.ask(server, TOPIC, each, step, count);
       await ask("fill");
-      await runProgram("sync", []); // otherwise Kafka's messages go to the disk while something is measured
-      const beforeUs = processorUsOf(java.pid);
+      await runProgram("sync", []); // otherwise Kafka's writeback overlaps with a measurement
+      const beforeUs = cpuTimeUsOf(java.pid);
       const { result: [perSecond], us } = await metered(turn, () => ask("work"));
       counts.note(TOPIC, perSecond!);
       keep("messages/s", perSecond!);
-      keep("µs a message", us / count);
-      keep("Java's µs a message", (processorUsOf(java.pid) - beforeUs) / count);
+      keep("µs per message", us / count);
+      keep("Java's µs per message", (cpuTimeUsOf(java.pid) - beforeUs) / count);
     },
   };
 }
 
-/** NATS has a work queue that syncs. */
+/** The peer is a NATS work queue with fsync. */
 export const workers: Row = {
-  title: "workers over HTTP, with 100, 10 or 1 messages in a request",
+  title: "workers over HTTP, with 100, 10 or 1 messages per request",
   peers: ["nats"],
   feature: FEATURE,
-  compared: [rateOf("by 100"), rateOf("by 10"), rateOf("by 1")],
-  goals: { "by 100: messages/s ÷ nats": ["≥", 2], "by 10: messages/s ÷ nats": ["≥", 2] },
+  compared: [rateOf("batch of 100"), rateOf("batch of 10"), rateOf("batch of 1")],
+  goals: {
+    "batch of 100: messages/s ÷ nats": ["≥", 2],
+    "batch of 10: messages/s ÷ nats": ["≥", 2],
+  },
   async prepare(turn) {
     if (!isNats(turn)) await createTopic(turn.server, { name: TOPIC, partitions: PARTITIONS });
   },
   async load(turn) {
     using all = await workersOf(turn, TOPIC);
     for (const each of [100, 10, 1]) {
-      const name = `by ${each}`, share = Math.ceil(turn.counts.of(name) / PARTITIONS);
+      const name = `batch of ${each}`, share = Math.ceil(turn.counts.of(name) / PARTITIONS);
       const refill = () =>
         all[0] instanceof NatsWorker
           ? all[0].fill(share * PARTITIONS)
@@ -85,9 +88,9 @@ export const workers: Row = {
   },
 };
 
-/** The loop `for await (const job of client.queue(…))`, in turns with bare HTTP. This process runs all workers. */
+/** Compares `for await (const job of client.queue(…))` with plain HTTP. All workers run in this process. */
 export const workerLoop: Row = {
-  title: "the TypeScript client's loop, and workers over HTTP with 100 messages in a request",
+  title: "the TypeScript client's loop, and workers over HTTP with 100 messages per request",
   feature: FEATURE,
   ratios: ratiosOf(["1 worker", `${WORKERS} workers`], "loop", "HTTP"),
   goals: { "1 worker: loop ÷ HTTP": ["≥", 0.5], [`${WORKERS} workers: loop ÷ HTTP`]: ["≥", 0.5] },
@@ -102,15 +105,15 @@ export const workerLoop: Row = {
         );
         const count = share * PARTITIONS;
         const measure = async (finish: () => Promise<void>) => {
-          const startMs = performance.now(), ownUs = processorUsOf(Deno.pid);
+          const startMs = performance.now(), ownUs = cpuTimeUsOf(Deno.pid);
           const { us } = await metered(turn, finish);
           const perSecond = 1000 * count / (performance.now() - startMs);
           turn.counts.note(name, perSecond);
           turn.keep(rateOf(name), perSecond);
-          turn.keep(named(name, "µs a message"), us / count);
+          turn.keep(named(name, "µs per message"), us / count);
           turn.keep(
-            named(name, "workers' µs a message"),
-            (processorUsOf(Deno.pid) - ownUs) / count,
+            named(name, "workers' µs per message"),
+            (cpuTimeUsOf(Deno.pid) - ownUs) / count,
           );
         };
         await fill(turn.server, partitionsOf(TOPIC, PARTITIONS), share);
@@ -127,16 +130,16 @@ export const workerLoop: Row = {
   },
 };
 
-/** The worst case for both: each partition has one message, so each message has a read and a record of its own. */
+/** The worst case for both: each partition has one message, so each message needs its own read and state record. */
 export function queuePartitions(partitions: number): Row {
   const shapes = Object.entries({ one: 1, many: partitions });
   return {
     title: `workers and PUT, on ${partitions} partitions and on one`,
     feature: FEATURE,
-    ratios: ratiosOf(["by 100", "by 1", "PUT"], "many", "one"),
+    ratios: ratiosOf(["batch of 100", "batch of 1", "PUT"], "many", "one"),
     async prepare(turn) {
       for (const [topic, partitions] of shapes) {
-        await new PartitionsDialect(topic, partitions).prepare(turn.server.ports[0]!);
+        await new PartitionsProtocol(topic, partitions).prepare(turn.server.ports[0]!);
         await openPartitions(turn, { topic: `put-${topic}`, partitions });
       }
     },
@@ -145,13 +148,18 @@ export function queuePartitions(partitions: number): Row {
         using all = await workersOf(turn, topic);
         const refill = () => fill(turn.server, partitionsOf(topic, length), partitions / length);
         for (const each of [100, 1]) {
-          await work(turn, all, { name: `${topic}, by ${each}`, count: partitions, each, refill });
+          await work(turn, all, {
+            name: `${topic}, batch of ${each}`,
+            count: partitions,
+            each,
+            refill,
+          });
         }
-        const dialect = new PartitionsDialect(`put-${topic}`, length);
+        const protocol = new PartitionsProtocol(`put-${topic}`, length);
         await generate(turn, {
           ...SPREAD,
           sizeBytes: VALUE.length,
-          dialect,
+          protocol,
           name: `${topic}, PUT`,
         });
       }
@@ -159,12 +167,12 @@ export function queuePartitions(partitions: number): Row {
   };
 }
 
-/** A thousand messages are appended, and a thousand finished, again and again. */
+/** Repeatedly appends a thousand messages and acknowledges a thousand. */
 export const backlog: Row = {
-  title: "workers on a queue with a million waiting messages, and on one with a thousand",
+  title: "workers on a queue with a backlog of a million messages, and of a thousand",
   feature: FEATURE,
-  ratios: ratiosOf(["by 50", "by 1"], "million", "thousand"),
-  goals: { "by 50: million ÷ thousand": ["≥", 0.9] },
+  ratios: ratiosOf(["batch of 50", "batch of 1"], "million", "thousand"),
+  goals: { "batch of 50: million ÷ thousand": ["≥", 0.9] },
   async prepare({ server }) {
     for (const [name, waiting] of Object.entries(BACKLOGS)) {
       await createTopic(server, { name, partitions: 1 });
@@ -176,7 +184,7 @@ export const backlog: Row = {
       using all = await workersOf(turn, topic);
       const count = BACKLOGS.thousand, refill = () => fill(turn.server, [topic], count);
       for (const each of [50, 1]) {
-        await work(turn, all, { name: `${topic}, by ${each}`, count, each, refill });
+        await work(turn, all, { name: `${topic}, batch of ${each}`, count, each, refill });
       }
     }
   },
@@ -189,7 +197,7 @@ function ratiosOf(loads: readonly string[], above: string, below: string): Recor
   ]));
 }
 
-/** Adds `count` jobs and finishes them, until that has taken `seconds`. Keeps the rate, and returns it. */
+/** Repeatedly adds and processes `count` messages for `seconds`. Records and returns the rate. */
 async function work(
   turn: Turn,
   all: readonly Worker[],
@@ -211,13 +219,13 @@ async function work(
   } while (tookMs < 1000 * seconds);
   const perSecond = 1000 * finished / tookMs;
   turn.keep(rateOf(name), perSecond);
-  turn.keep(named(name, "µs a message"), us / finished);
+  turn.keep(named(name, "µs per message"), us / finished);
   return perSecond;
 }
 
-/** Appends so many jobs to each of these partitions. */
+/** Appends the given number of messages to each partition. */
 async function fill(server: Server, partitions: readonly string[], count: number): Promise<void> {
-  await using client = await WalrusClient.connect(`127.0.0.1:${server.ports[0]}`, PATIENT);
+  await using client = await WalrusClient.connect(`127.0.0.1:${server.ports[0]}`, LONG_TIMEOUT);
   const value = new TextEncoder().encode(VALUE);
   for (let left = count; left > 0; left -= APPENDED_TOGETHER) {
     const batch = Array<Uint8Array>(Math.min(left, APPENDED_TOGETHER)).fill(value);

@@ -1,6 +1,6 @@
 /**
- * Producers that write one message at a time, each in a transaction of its own (the new protocol), or without. They speak
- * the protocol themselves: a hundred of Kafka's clients would need more processor time than the server.
+ * Producers that write one message at a time, either without a transaction or in one transaction per message (KIP-890).
+ * They implement the protocol directly, because a hundred Kafka clients would use more CPU than the server.
  *
  * @module
  */
@@ -12,24 +12,24 @@ import { connectKafka, pause } from "../../../tests/cluster/mod.ts";
 
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 2;
-/** After these errors the request is sent again: the topic, the coordinator or the last transaction isn't ready. */
-const PASSING: readonly number[] = [3, 6, 14, 15, 16, 19, 51];
+/** Retriable errors: the topic or the coordinator is not ready, or the previous transaction is still completing. */
+const RETRIABLE: readonly number[] = [3, 6, 14, 15, 16, 19, 51];
 
-/** What the producers do. */
+/** The producers' workload. */
 export interface SmallLoad {
-  /** It has one partition. */
+  /** A topic with one partition. */
   readonly topic: string;
-  /** Where the messages are sent. */
+  /** The port to which messages are sent. */
   readonly port: number;
   readonly producers: number;
   readonly isTransactional: boolean;
   readonly valueBytes: number;
   readonly seconds: number;
-  /** Called when all producers are ready, and the time begins. */
+  /** Called when all producers are ready and the measurement starts. */
   readonly onStart?: () => void;
 }
 
-/** Returns how long each message took, with its commit, in milliseconds and in ascending order. */
+/** Returns the latency of each message including its commit, in milliseconds and in ascending order. */
 export async function runSmallLoad(load: SmallLoad): Promise<Float64Array> {
   const connections: KafkaConnection[] = [];
   const connect = async (port: number) =>
@@ -53,12 +53,12 @@ export async function runSmallLoad(load: SmallLoad): Promise<Float64Array> {
   }
 }
 
-/** The client port of the node that coordinates this transactional id. */
+/** Returns the client port of the coordinator for this transactional id. */
 export async function coordinatorPort(kafka: KafkaConnection, key: string): Promise<number> {
   return (await answerOf(() => kafka.ask("FindCoordinator", 2, { key, keyType: 1 }))).port;
 }
 
-/** Returns what writes one message. */
+/** Returns a function that writes one message. */
 async function producerOf(
   { isTransactional, port, topic, valueBytes }: SmallLoad,
   transactionalId: string,
@@ -96,9 +96,9 @@ async function producerOf(
 
 async function answerOf<T extends { errorCode: number }>(ask: () => Promise<T>): Promise<T> {
   for (const endMs = performance.now() + TIMEOUT_MS;; await pause(RETRY_MS)) {
-    const answer = await ask();
-    if (answer.errorCode === 0) return answer;
-    if (PASSING.includes(answer.errorCode) && performance.now() < endMs) continue;
-    throw new Error(`A request has failed with the error ${answer.errorCode}.`);
+    const response = await ask();
+    if (response.errorCode === 0) return response;
+    if (RETRIABLE.includes(response.errorCode) && performance.now() < endMs) continue;
+    throw new Error(`A request failed with error code ${response.errorCode}.`);
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Rows that tell what transactions cost.
+ * Rows that measure the cost of transactions.
  *
  * @module
  */
 
 import { connectKafka, stateOf } from "../../../tests/cluster/mod.ts";
-import { processorUsOf } from "../../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../../tests/process_usage.ts";
 import { inTurn } from "../comparison.ts";
 import { metered, named, type Row } from "../row.ts";
 import { leaderPort, withTopic } from "../topics.ts";
@@ -14,16 +14,16 @@ import { coordinatorPort, runSmallLoad } from "./small_transactions.ts";
 const FEATURE = "walrus_transactional_id_evictions_total";
 const PRODUCERS = 100;
 const RATES_PARTITIONS = 4;
-/** With the smallest segments, a rollover comes after 250 such messages. */
+/** Message size at which the smallest segments roll over after 250 messages. */
 const ROLLOVERS = { valueBytes: 4096, segmentBytes: 1024 * 1024 } as const;
-const COORDINATOR_CORES = "cores of the coordinator's process for 10,000 a second";
+const COORDINATOR_CORES = "coordinator CPU cores per 10,000 transactions/s";
 
 const rateOf = (mode: string) => named(mode, "messages/s");
 
-/** This producer sends the same value again and again, and so leaves more of the machine to the server than Kafka's tool. */
+/** The producer sends a constant value, so it leaves more CPU to the server than Kafka's performance tool does. */
 export const transactions: Row = {
   title:
-    "Java's producer with and without a commit every 100 ms, its consumer with either isolation",
+    "Java producer with and without a commit every 100 ms, and consumer at each isolation level",
   peers: ["kafka"],
   feature: FEATURE,
   java: new URL("./Rates.java", import.meta.url),
@@ -39,7 +39,7 @@ export const transactions: Row = {
       const ask = () => java.ask(server, topic, mode, amount);
       const { result: [count, tookSeconds], us } = await metered(turn, ask);
       keep(rateOf(mode), count! / tookSeconds!);
-      keep(named(mode, "µs a message"), us / count!);
+      keep(named(mode, "µs per message"), us / count!);
       return count!;
     };
     for (const writer of inTurn(["idempotent", "transactional"], round)) {
@@ -54,9 +54,9 @@ export const transactions: Row = {
   },
 };
 
-/** The coordinator's process also does a replica's work for the messages. */
+/** The coordinator's process also hosts a replica of the messages. */
 export const smallTransactions: Row = {
-  title: "100 producers with one message in each transaction",
+  title: "100 producers with one message per transaction",
   peers: ["walrus-3", "kafka"],
   feature: FEATURE,
   compared: ["transactions/s"],
@@ -75,17 +75,17 @@ export const smallTransactions: Row = {
         seconds,
         isTransactional: true,
         valueBytes: 100,
-        onStart: () => beforeUs = processorUsOf(coordinator),
+        onStart: () => beforeUs = cpuTimeUsOf(coordinator),
       });
       keep("transactions/s", timesMs.length / seconds);
       keep("p99 ms", p99Of(timesMs));
-      keep(COORDINATOR_CORES, (processorUsOf(coordinator) - beforeUs) / timesMs.length / 100);
+      keep(COORDINATOR_CORES, (cpuTimeUsOf(coordinator) - beforeUs) / timesMs.length / 100);
     }),
 };
 
-/** What it adds that each new leader reads the table of producers. */
+/** Measures the latency that each new leader adds by loading the producer state table. */
 export const rollovers: Row = {
-  title: "the same on three nodes, with and without rollovers all the time",
+  title: "small transactions on three nodes, with and without frequent rollovers",
   nodes: 3,
   feature: FEATURE,
   async load({ keep, round, seconds, server }) {
@@ -111,7 +111,7 @@ export const rollovers: Row = {
         });
       }
       const addedMs = p99Ms.get(`${kind} with rollovers`)! - p99Ms.get(kind)!;
-      keep(named(kind, "what rollovers add to the p99, ms"), addedMs);
+      keep(named(kind, "p99 increase from rollovers, ms"), addedMs);
     }
   },
 };

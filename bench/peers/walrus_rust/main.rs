@@ -67,7 +67,7 @@ fn main() -> std::io::Result<()> {
         seconds: number("--seconds", 10) as f64,
         sync: given.get("--sync").unwrap_or(&"each").to_string(),
     };
-    // The engine reads this when it opens. No thread runs yet.
+    // The engine reads this variable when it opens. No other thread is running yet.
     std::env::set_var("WALRUS_DATA_DIR", given.get("--dir").unwrap_or(&"."));
     std::env::set_var("WALRUS_QUIET", "1");
 
@@ -97,14 +97,14 @@ fn main() -> std::io::Result<()> {
     Ok(())
 }
 
-/// Writes everything that is read later.
+/// Writes the data for the read workloads.
 fn prepare(wal: &Arc<Walrus>, options: &Options) {
     run(wal, &Options { batch: 100, seconds: f64::INFINITY, ..options.clone() }, append);
 }
 
 type Work = fn(&Walrus, &Options, usize, &AtomicBool) -> Tally;
 
-/// Runs `work` on all threads until each has finished its share or the time is over.
+/// Runs `work` on all threads until each has finished its share or the time limit is reached.
 fn run(wal: &Arc<Walrus>, options: &Options, work: Work) -> (Vec<Tally>, f64) {
     let over = Arc::new(AtomicBool::new(false));
     let start = Instant::now();

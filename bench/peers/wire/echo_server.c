@@ -1,6 +1,6 @@
-/* A server that does nothing. It answers each frame (4-byte little-endian length, then so many bytes) with a frame
- * that contains "OK". All responses to one read are sent in one write. The result of a load generator with this
- * server is the most that it can measure.
+/* A server that does no work. It responds to each frame (a 4-byte little-endian length and a payload) with a frame
+ * that contains "OK". All responses to one read are sent in one write. A load generator's result with this server is
+ * the highest rate that it can measure.
  *
  * echo_server PORT     prints "ready" and runs until it is killed. One thread, epoll, loopback only.
  */
@@ -19,13 +19,13 @@
 enum {
   READ_BYTES = 256 * 1024,
   ANSWER_BYTES = 6,
-  /* A frame has at least a header. */
+  /* The smallest frame consists of just a header. */
   ANSWERS_MAX = READ_BYTES / 4 + 1,
   EVENTS_MAX = 256,
   CONNECTIONS_MAX = 65536,
 };
 
-/* The state of a connection's stream of frames. */
+/* The parser state of a connection. */
 struct stream {
   uint32_t body_left;
   uint32_t header;
@@ -34,14 +34,14 @@ struct stream {
 
 static struct stream streams[CONNECTIONS_MAX];
 static uint8_t input[READ_BYTES];
-static uint8_t answers[ANSWERS_MAX * ANSWER_BYTES];
+static uint8_t responses[ANSWERS_MAX * ANSWER_BYTES];
 
 static void fail(const char *what) {
   perror(what);
   exit(1);
 }
 
-/* The number of frames that end within `input[0, length)`. */
+/* Returns the number of frames that end within `input[0, length)`. */
 static int count_frames(struct stream *s, size_t length) {
   int frames = 0;
   for (size_t at = 0; at < length;) {
@@ -68,7 +68,7 @@ static void write_all(int fd, const uint8_t *bytes, size_t length) {
     ssize_t written = write(fd, bytes, length);
     if (written < 0) {
       if (errno == EINTR || errno == EAGAIN) continue;
-      return; /* The reader sees the end of the connection. */
+      return; /* The next read detects the closed connection. */
     }
     bytes += written;
     length -= (size_t)written;
@@ -103,14 +103,14 @@ static void accept_one(int epoll, int listener) {
   watch(epoll, fd);
 }
 
-static void answer(int fd) {
+static void response(int fd) {
   ssize_t length = read(fd, input, sizeof input);
   if (length <= 0) {
     close(fd);
     return;
   }
   int frames = count_frames(&streams[fd], (size_t)length);
-  if (frames > 0) write_all(fd, answers, (size_t)frames * ANSWER_BYTES);
+  if (frames > 0) write_all(fd, responses, (size_t)frames * ANSWER_BYTES);
 }
 
 int main(int argc, char **argv) {
@@ -119,7 +119,7 @@ int main(int argc, char **argv) {
     return 2;
   }
   static const uint8_t one[ANSWER_BYTES] = {2, 0, 0, 0, 'O', 'K'};
-  for (int i = 0; i < ANSWERS_MAX; i++) memcpy(answers + i * ANSWER_BYTES, one, ANSWER_BYTES);
+  for (int i = 0; i < ANSWERS_MAX; i++) memcpy(responses + i * ANSWER_BYTES, one, ANSWER_BYTES);
   int listener = listen_on(atoi(argv[1])), epoll = epoll_create1(0);
   if (epoll < 0) fail("epoll_create1");
   watch(epoll, listener);
@@ -130,7 +130,7 @@ int main(int argc, char **argv) {
     int count = epoll_wait(epoll, events, EVENTS_MAX, -1);
     for (int i = 0; i < count; i++) {
       if (events[i].data.fd == listener) accept_one(epoll, listener);
-      else answer(events[i].data.fd);
+      else response(events[i].data.fd);
     }
   }
 }

@@ -1,17 +1,18 @@
 /*
- * A load generator for all servers that are compared, with one thread. Its file has the requests, and says how
- * responses are recognised: dialect.ts describes it.
+ * A single-threaded load generator for all compared servers. An input file contains the requests and describes how to
+ * recognize responses. See protocol.ts for its format.
  *
- * load --dialect FILE --ports P[,P…] [--connections N] [--group G] [--rate R] [--warm-up S] [--seconds S]
+ * load --protocol FILE --ports P[,P…] [--connections N] [--group G] [--rate R] [--warm-up S] [--seconds S]
  *
- * With --rate it is an open loop: requests are sent at fixed times, whether or not earlier ones were answered. Each
- * connection sends G at the same time. The thread never sleeps, and needs its own processor. If more than a second's
- * requests have no response, the server does not keep up: then it sends no more, and waits for the responses.
+ * With --rate, it runs an open loop: requests are sent on a fixed schedule, regardless of outstanding responses. Each
+ * connection sends bursts of G requests. The thread never sleeps, and needs a dedicated CPU. If more than a second's
+ * worth of requests is outstanding, the server is overloaded. The generator then stops sending and waits for the
+ * responses.
  *
- * Without --rate it is a closed loop: each connection always has G requests in flight.
+ * Without --rate, it runs a closed loop: each connection always has G requests in flight.
  *
- * A latency begins when the request is sent, or would be if the socket accepted it. It ends when the kernel receives
- * the response. So pauses of this program don't count, which are long and frequent on a machine that is shared.
+ * Latency is measured from when a request is sent (or would be, if the socket were writable) until the kernel receives
+ * the response. This excludes pauses of the generator, which are long and frequent on a shared host.
  *
  * Prints one line of JSON. Arguments and output: bench/peers/README.md.
  */
@@ -41,48 +42,48 @@ enum {
   LENGTH_BYTES = 4,
   /* One bucket per microsecond, up to ten seconds. */
   BUCKETS = 10 * 1000 * 1000,
-  /* How long a closed loop sleeps at most, so that it notices its end. */
+  /* Maximum sleep time of a closed loop, so that it stops on time. */
   SLEEP_MS = 20,
 };
 static const double SETTLE_SECONDS = 0.05;
 static const double LATE_SECONDS = 1e-3;
 static const double BEHIND_SECONDS_MAX = 1;
-static const double LAST_ANSWERS_SECONDS_MAX = 60;
+static const double DRAIN_SECONDS_MAX = 60;
 
 struct bytes {
   uint8_t *at;
   uint32_t length;
 };
 
-/* How the file says that responses are divided. */
+/* The response framings, as numbered in the input file. */
 enum { LITTLE_ENDIAN_FRAMES, BIG_ENDIAN_FRAMES, LINES };
 
 static struct {
   uint32_t framing;
-  /* A successful response has these bytes at this place. */
+  /* A successful response has these bytes at this position. */
   uint32_t success_at;
   struct bytes success;
-  /* Lines that begin with one of these characters are no responses. */
+  /* Lines that start with one of these characters are ignored. */
   struct bytes ignored;
-} answers;
+} responses;
 
 struct connection {
   int fd;
-  /* It sends these in turn, again and again. */
+  /* The requests, which are sent in a cycle. */
   struct bytes *requests;
   uint32_t request_count, next_request;
-  /* Requests that wait for the socket, and how many bytes of the first one were written. */
+  /* Requests that are waiting for the socket, and the number of bytes written of the first one. */
   uint64_t queued;
   size_t written_bytes;
   uint64_t sent, answered;
-  /* When each request was sent: a ring. */
+  /* Ring buffer with the send time of each request. */
   double *sent_at;
   size_t input_bytes;
   uint8_t input[INPUT_BYTES];
 };
 
 static struct {
-  const char *dialect, *ports;
+  const char *protocol, *ports;
   long connections, group;
   double rate, warm_up, seconds;
 } options = {.connections = 64, .group = 1, .warm_up = 1, .seconds = 5};
@@ -90,7 +91,7 @@ static struct {
 static struct connection *connections;
 static uint32_t buckets[BUCKETS];
 static double start, count_from, end;
-/* How many requests of one connection can be without a response: in an open loop, all of them. */
+/* Maximum number of outstanding requests per connection. In an open loop, this is all of them. */
 static uint64_t ring_length;
 static uint64_t sent, answered, counted;
 
@@ -128,12 +129,12 @@ static struct bytes read_file(const char *path) {
   struct bytes whole = {.length = (uint32_t)ftell(file)};
   whole.at = malloc(whole.length);
   rewind(file);
-  if (fread(whole.at, 1, whole.length, file) != whole.length) fail("%s can't be read", path);
+  if (fread(whole.at, 1, whole.length, file) != whole.length) fail("failed to read %s", path);
   fclose(file);
   return whole;
 }
 
-/* Takes a number, and as many bytes after it, from the front of the file. */
+/* Consumes a length-prefixed field from the start of the file. */
 static struct bytes take_bytes(struct bytes *file) {
   struct bytes taken = {.at = file->at + LENGTH_BYTES};
   if (file->length >= LENGTH_BYTES) taken.length = little_endian(file->at);
@@ -160,12 +161,12 @@ static int open_connections(void) {
   for (const char *at = options.ports; at && *at && port_count < PORTS_MAX; at += strspn(at, ",")) {
     ports[port_count++] = (int)strtol(at, (char **)&at, 10);
   }
-  if (port_count == 0 || !options.dialect) fail("--dialect and --ports are needed");
-  struct bytes file = read_file(options.dialect);
-  answers.framing = little_endian(take_bytes(&file).at);
-  answers.success_at = little_endian(take_bytes(&file).at);
-  answers.success = take_bytes(&file);
-  answers.ignored = take_bytes(&file);
+  if (port_count == 0 || !options.protocol) fail("--protocol and --ports are required");
+  struct bytes file = read_file(options.protocol);
+  responses.framing = little_endian(take_bytes(&file).at);
+  responses.success_at = little_endian(take_bytes(&file).at);
+  responses.success = take_bytes(&file);
+  responses.ignored = take_bytes(&file);
   struct bytes first = file;
   int poll = epoll_create1(0);
   double groups = options.rate * (options.warm_up + options.seconds) / (double)(options.group * options.connections);
@@ -216,44 +217,44 @@ static void send_requests(struct connection *connection, uint64_t count, double 
   flush(connection);
 }
 
-/* Ends the program with a response that is no success. */
-static void refuse(const uint8_t *answer, size_t length) {
-  fprintf(stderr, "a request was answered with: ");
+/* Prints an error response and exits. */
+static void refuse(const uint8_t *response, size_t length) {
+  fprintf(stderr, "a request failed with the response: ");
   for (size_t i = 0; i < length && i < 200; i++) {
-    fprintf(stderr, answer[i] >= ' ' && answer[i] <= '~' ? "%c" : "\\x%02x", answer[i]);
+    fprintf(stderr, response[i] >= ' ' && response[i] <= '~' ? "%c" : "\\x%02x", response[i]);
   }
   fail("");
 }
 
-/* Returns the length of the response or ignored line at the front of the input; 0: it is not complete. */
+/* Returns the length of the response or ignored line at the start of the input, or 0 if it is incomplete. */
 static size_t next_answer(const uint8_t *at, size_t available, int *is_answer) {
   size_t from = 0, until;
   *is_answer = 1;
-  if (answers.framing == LINES) {
+  if (responses.framing == LINES) {
     const uint8_t *line_end = memchr(at, '\n', available);
     if (!line_end) return 0;
     until = (size_t)(line_end - at) + 1;
-    if (memchr(answers.ignored.at, at[0], answers.ignored.length)) {
+    if (memchr(responses.ignored.at, at[0], responses.ignored.length)) {
       *is_answer = 0;
       return until;
     }
   } else {
     if (available < LENGTH_BYTES) return 0;
     from = LENGTH_BYTES;
-    until = from + (answers.framing == BIG_ENDIAN_FRAMES ? big_endian(at) : little_endian(at));
+    until = from + (responses.framing == BIG_ENDIAN_FRAMES ? big_endian(at) : little_endian(at));
     if (until > available) return 0;
   }
-  size_t success_at = from + answers.success_at;
-  if (success_at + answers.success.length > until ||
-      memcmp(at + success_at, answers.success.at, answers.success.length)) {
+  size_t success_at = from + responses.success_at;
+  if (success_at + responses.success.length > until ||
+      memcmp(at + success_at, responses.success.at, responses.success.length)) {
     refuse(at + from, until - from);
   }
   return until;
 }
 
 /*
- * Counts the complete responses in the input, whose last bytes arrived at a time. Each one belongs to the oldest
- * request without a response.
+ * Counts the complete responses in the input, whose last bytes arrived at the given time. Each response belongs to the
+ * oldest outstanding request.
  */
 static void count_answers(struct connection *connection, double at) {
   size_t offset = 0, length;
@@ -275,7 +276,7 @@ static void count_answers(struct connection *connection, double at) {
   if (options.rate == 0 && at < end) send_requests(connection, taken, now());
 }
 
-/* Reads, and tells when the kernel received the last bytes of it. */
+/* Reads from the socket, and reports when the kernel received the last bytes. */
 static ssize_t receive(int fd, void *into, size_t room, double *at) {
   union {
     char bytes[CMSG_SPACE(sizeof(struct timespec))];
@@ -296,11 +297,11 @@ static ssize_t receive(int fd, void *into, size_t room, double *at) {
   return got;
 }
 
-/* Reads what has arrived. With edge-triggered events, less than there was room for means that this is all. */
+/* Reads all available data. With edge-triggered events, a short read means that the socket is drained. */
 static void take_input(struct connection *connection, int is_closing) {
   for (;;) {
     size_t room = INPUT_BYTES - connection->input_bytes;
-    if (room == 0) fail("a response is longer than %d bytes", INPUT_BYTES);
+    if (room == 0) fail("a response exceeds %d bytes", INPUT_BYTES);
     double at;
     ssize_t got = receive(connection->fd, connection->input + connection->input_bytes, room, &at);
     if (got < 0 && errno == EAGAIN) return;
@@ -326,7 +327,7 @@ static double quantile_ms(uint64_t total, double share) {
 static void parse_options(int count, char **values) {
   for (int i = 1; i + 1 < count; i += 2) {
     const char *name = values[i], *value = values[i + 1];
-    if (!strcmp(name, "--dialect")) options.dialect = value;
+    if (!strcmp(name, "--protocol")) options.protocol = value;
     else if (!strcmp(name, "--ports")) options.ports = value;
     else if (!strcmp(name, "--connections")) options.connections = atol(value);
     else if (!strcmp(name, "--group")) options.group = atol(value);
@@ -358,8 +359,8 @@ int main(int count, char **values) {
       if (at - (start + (double)groups / groups_per_second) > LATE_SECONDS) late += (uint64_t)options.group;
       send_requests(&connections[groups % (uint64_t)options.connections], (uint64_t)options.group, at);
     }
-    /* Only here: this thread may have had no processor while the last requests became due. */
-    if (at >= end && (answered == sent || at >= end + LAST_ANSWERS_SECONDS_MAX)) break;
+    /* Check only here, because this thread may have been descheduled while the last requests became due. */
+    if (at >= end && (answered == sent || at >= end + DRAIN_SECONDS_MAX)) break;
     if (is_open_loop && at < end && (double)(sent - answered) > options.rate * BEHIND_SECONDS_MAX) {
       keeps_up = 0;
       end = at;

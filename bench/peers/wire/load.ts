@@ -4,34 +4,34 @@
  * @module
  */
 
-import { type Dialect, encodeDialect } from "./dialect.ts";
+import { encodeProtocol, type WireProtocol } from "./protocol.ts";
 import { runProgram } from "./tools.ts";
 
-/** What the load generator is asked for. */
+/** Options of the load generator. */
 export interface LoadPlan {
-  /** Ports on the loopback interface. Connections are spread over them in turn. */
+  /** Loopback ports. Connections are assigned to them round-robin. */
   readonly ports: readonly number[];
   readonly connections: number;
-  /** Requests that each connection sends at the same time. In a closed loop: how many it has in flight. */
+  /** Open loop: the number of requests that a connection sends in one burst. Closed loop: the number in flight. */
   readonly group: number;
-  /** Requests per second on all connections together, at fixed times (an open loop). Left out: a closed loop. */
+  /** Total requests per second, sent on a fixed schedule (open loop). Default: a closed loop. */
   readonly rate?: number;
   readonly sizeBytes: number;
-  /** Load that is not counted. */
+  /** Duration of the unmeasured warm-up. */
   readonly warmUpSeconds: number;
   readonly seconds: number;
-  /** The generator's own processor. Left out: any. */
+  /** The CPU to which the generator is pinned. Default: none. */
   readonly processor?: number;
 }
 
-/** What the load generator measured. */
+/** The results of the load generator. */
 export interface LoadResult {
-  /** Requests, also during the warm-up. */
+  /** Number of requests, including the warm-up. */
   readonly sent: number;
   readonly answered: number;
-  /** Requests that the generator sent more than a millisecond late. */
+  /** Number of requests that were sent more than a millisecond late. */
   readonly sentLate: number;
-  /** `false`: more than a second's requests waited for their responses. Then only `perSecond` says something. */
+  /** `false` if more than a second's worth of requests was outstanding. In that case only `perSecond` is meaningful. */
   readonly keepsUp: boolean;
   /** Messages per second. */
   readonly perSecond: number;
@@ -45,13 +45,13 @@ export interface LoadResult {
 /** Runs the program `generator`. @throws {Error} at the first error response. */
 export async function runLoad(
   generator: string,
-  dialect: Dialect,
+  protocol: WireProtocol,
   plan: LoadPlan,
 ): Promise<LoadResult> {
-  const file = await Deno.makeTempFile({ prefix: "dialect-" });
+  const file = await Deno.makeTempFile({ prefix: "protocol-" });
   try {
-    await Deno.writeFile(file, encodeDialect(dialect, plan));
-    const args = ["--dialect", file, "--ports", plan.ports.join(",")];
+    await Deno.writeFile(file, encodeProtocol(protocol, plan));
+    const args = ["--protocol", file, "--ports", plan.ports.join(",")];
     args.push("--connections", `${plan.connections}`, "--group", `${plan.group}`);
     args.push("--warm-up", `${plan.warmUpSeconds}`, "--seconds", `${plan.seconds}`);
     if (plan.rate !== undefined) args.push("--rate", `${plan.rate}`);
@@ -59,7 +59,7 @@ export async function runLoad(
       ? await runProgram(generator, args)
       : await runProgram("taskset", ["-c", `${plan.processor}`, generator, ...args]);
     const result = JSON.parse(output) as LoadResult;
-    return { ...result, perSecond: result.perSecond * dialect.messagesPerRequest };
+    return { ...result, perSecond: result.perSecond * protocol.messagesPerRequest };
   } finally {
     await Deno.remove(file);
   }

@@ -1,10 +1,10 @@
 /**
- * The median, which says more of a few runs than their mean.
+ * The median, which is more robust than the mean for a few runs.
  *
  * @module
  */
 
-/** Returns the number in the middle, or the mean of the two there. NaN: there are no numbers. */
+/** Returns the middle value, or the mean of the two middle values. Returns NaN for an empty list. */
 export function median(numbers: readonly number[]): number {
   const sorted = numbers.toSorted((a, b) => a - b);
   const middle = sorted.length / 2;

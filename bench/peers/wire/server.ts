@@ -1,20 +1,20 @@
 /**
- * Starts a server as a process with its own folder, which is removed at the end.
+ * Starts a server process in its own temporary directory.
  *
  * @module
  */
 
 import { sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { processorUsOf } from "../../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../../tests/process_usage.ts";
 
 /** A running server. */
 export interface Server {
-  /** Shown in the table. */
+  /** Shown in the table header. */
   version: string;
-  /** The ports on the loopback interface that take requests. */
+  /** The loopback ports on which it accepts requests. */
   ports: number[];
-  /** Its processes. */
+  /** The ids of its processes. */
   pids: number[];
   stop(): Promise<void>;
 }
@@ -26,14 +26,14 @@ export interface ProcessPlan {
   env?: Record<string, string>;
   version: string;
   port: number;
-  /** Holds its data. Removed at the end. */
+  /** The data directory, which is removed when the server stops. */
   folder: string;
 }
 
 const POLL_MS = 50;
 const START_SECONDS_MAX = 60;
 
-/** Starts a server and waits until its port accepts connections. @throws {Error} if it doesn't. */
+/** Starts a server, and waits until its port accepts connections. @throws {Error} on timeout. */
 export async function startProcess(plan: ProcessPlan): Promise<Server> {
   const { command, args, port, folder } = plan;
   const stdio = { stdin: "null", stdout: "null", stderr: "null" } as const;
@@ -52,12 +52,12 @@ export async function startProcess(plan: ProcessPlan): Promise<Server> {
     await sleep(new RealClock(), POLL_MS);
   }
   await stop();
-  throw new Error(`${command} does not serve on port ${port} (${args.join(" ")}).`);
+  throw new Error(`${command} is not listening on port ${port} (${args.join(" ")}).`);
 }
 
-/** Microseconds of processor time that the server has used since its start. */
+/** Returns the CPU time that the server has used since it started, in microseconds. */
 export function processorUs({ pids }: Server): number {
-  return pids.reduce((sum, pid) => sum + processorUsOf(pid), 0);
+  return pids.reduce((sum, pid) => sum + cpuTimeUsOf(pid), 0);
 }
 
 async function takesConnections(port: number): Promise<boolean> {

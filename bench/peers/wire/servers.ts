@@ -5,10 +5,10 @@
  */
 
 import { findFreePorts, LocalCluster } from "../../../tools/local/mod.ts";
-import { askHttp } from "../../../tests/cluster/reports.ts";
+import { requestHttp } from "../../../tests/cluster/reports.ts";
 import { type Server, startProcess } from "./server.ts";
 
-/** The paths of the servers' programs. */
+/** The paths of the executables. */
 export interface Tools {
   /** The load generator. */
   load: string;
@@ -16,22 +16,22 @@ export interface Tools {
   echo: string;
   redis: string;
   nats: string;
-  /** The folder of Kafka's jars. */
+  /** The directory of Kafka's jars. */
   kafka: string;
 }
 
 /** A server with its settings. */
 export interface ServerKind {
-  /** The tool that it needs. `null` for Walrus. */
+  /** The required tool, or `null` for Walrus. */
   needs: keyof Tools | null;
-  /** Whether it compiles its code while it runs, and needs a longer warm-up. */
+  /** Whether the server is JIT-compiled, and so needs a longer warm-up. */
   isCompiledLate: boolean;
   start(options: { folder: string; tools: Tools }): Promise<Server>;
 }
 
 const READY_TIMEOUT_MS = 30_000;
 
-/** Answers every request and does nothing. */
+/** A server that responds to every request without doing any work. */
 export const ECHO: ServerKind = {
   needs: "echo",
   isCompiledLate: false,
@@ -42,7 +42,7 @@ export const ECHO: ServerKind = {
   },
 };
 
-/** Nodes on this machine. @param source The folder of another version of the source. */
+/** Local Walrus nodes. @param source The source directory of another version. */
 export function walrus(
   { nodes = 1, source }: { nodes?: number; source?: string } = {},
 ): ServerKind {
@@ -66,7 +66,7 @@ export function walrus(
       try {
         await cluster.start();
         await cluster.nodes[0]!.ready({ timeoutMs: READY_TIMEOUT_MS });
-        const { backend } = await askHttp<{ backend: string }>(clientPorts[0]!, "GET /v1/node");
+        const { backend } = await requestHttp<{ backend: string }>(clientPorts[0]!, "GET /v1/node");
         const pids = cluster.nodes.map((node) => node.pid!);
         return { version: backend, ports: clientPorts, pids, stop };
       } catch (error) {
@@ -111,7 +111,7 @@ export function nats(sync: "default" | "always"): ServerKind {
   };
 }
 
-/** One broker with its own controller. @param settings More lines for its `server.properties`. */
+/** One Kafka broker in combined KRaft mode. @param settings Additional lines for `server.properties`. */
 export function kafka(...settings: string[]): ServerKind {
   return {
     needs: "kafka",
@@ -151,12 +151,14 @@ function kafkaVersion(jars: string): string {
   return /kafka-clients-([\d.]+)\.jar/.exec(names.join(" "))?.[1] ?? "?";
 }
 
-/** Returns the part of a program's output that matches. @throws {Error} if nothing does. */
+/** Returns the matching part of a program's output. @throws {Error} if there is no match. */
 async function firstMatch(command: string, args: string[], pattern: RegExp): Promise<string> {
   const { stdout, stderr } = await new Deno.Command(command, { args }).output();
   const decoder = new TextDecoder();
   const text = decoder.decode(stdout) + decoder.decode(stderr);
   const match = pattern.exec(text);
-  if (match === null) throw new Error(`${command} ${args.join(" ")} said: ${text.slice(0, 500)}`);
+  if (match === null) {
+    throw new Error(`${command} ${args.join(" ")} printed: ${text.slice(0, 500)}`);
+  }
   return match[1] ?? match[0];
 }

@@ -26,13 +26,13 @@ const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
   kafka: findKafka,
 };
 
-/** The tools that were found, and why the others are missing. */
+/** The available tools, and the reason why each other one is missing. */
 export interface FoundTools {
   tools: Tools;
   missing: Map<keyof Tools, string>;
 }
 
-/** Finds these tools, or builds them with the C compiler, Go or Maven of this machine. */
+/** Finds the tools, or builds them with the host's C compiler, Go or Maven. */
 export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundTools> {
   await Deno.mkdir(CACHE, { recursive: true });
   const missing = new Map<keyof Tools, string>();
@@ -70,9 +70,9 @@ async function findNats(): Promise<string> {
 }
 
 /**
- * Downloads Kafka's published artifacts with Maven: a project that has only dependencies, copied to one folder.
+ * Downloads Kafka's published artifacts into one directory, with a Maven project that has only dependencies.
  *
- * @throws if there is no Maven.
+ * @throws if Maven is not installed.
  */
 async function findKafka(): Promise<string> {
   const folder = `${CACHE}/kafka-${KAFKA_VERSION}`;
@@ -96,7 +96,7 @@ async function findKafka(): Promise<string> {
   return folder;
 }
 
-/** The folder of another version of the source. `version` is a folder, or a commit of this repository. */
+/** Returns the source directory of another version. `version` is a directory, or a commit of this repository. */
 export async function findSource(version: string): Promise<string> {
   if (existsSync(`${version}/main.ts`)) return resolve(version);
   const git = (...args: string[]) => runProgram("git", ["-C", ROOT, ...args]);
@@ -111,7 +111,7 @@ export async function findSource(version: string): Promise<string> {
   return folder;
 }
 
-/** Runs a program and returns its output. @throws the end of its error output if it fails. */
+/** Runs a program and returns its output. @throws with the end of its stderr if it fails. */
 export async function runProgram(
   command: string,
   args: string[],
@@ -121,7 +121,7 @@ export async function runProgram(
   try {
     output = await new Deno.Command(command, { args, env }).output();
   } catch (error) {
-    throw error instanceof Deno.errors.NotFound ? new Error(`there is no ${command}`) : error;
+    throw error instanceof Deno.errors.NotFound ? new Error(`${command} was not found`) : error;
   }
   const { success, stdout, stderr } = output;
   if (!success) throw new Error(new TextDecoder().decode(stderr).trim().slice(-300));

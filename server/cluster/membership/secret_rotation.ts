@@ -102,7 +102,7 @@ export class SecretRotation {
     this.#passwordJob = parts.jobs.register({
       name: "password-rotation",
       impact: "anyone with the removed node's --password-file has full access",
-      advice: 'Change the password: see "Replacing secrets" in OPERATIONS.md',
+      advice: "Change the password: see docs/operating/secrets.md",
       severity: "note",
       graceMs: 0,
     });

@@ -1,5 +1,5 @@
 /**
- * Decides when an unresponsive node is failed over (docs/internals/replication.md).
+ * Decides when an unresponsive node is failed over (docs/internals/failure-detection.md).
  *
  * | observation on the Raft leader | the node is down after |
  * | ------------------------------ | ---------------------- |

@@ -24,7 +24,7 @@ export interface HousekeepingParts {
   volumes: Pick<Volumes, "maybeReport">;
   balancer: Pick<LeaderBalancer, "plan">;
   expireOffsets: () => Promise<void>;
-  meter: Pick<AppendMeter, "remember">;
+  meter: Pick<AppendMeter, "maybeSample">;
   jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
@@ -65,7 +65,7 @@ export class Housekeeping {
 
   start(): void {
     const { clock, everyMs, expireOffsets, jobs, meter, segments, volumes } = this.#parts;
-    meter.remember(clock.nowMs());
+    meter.maybeSample(clock.nowMs());
     volumes.maybeReport();
     this.#timer = clock.after(everyMs, () => {
       this.checkSegments();

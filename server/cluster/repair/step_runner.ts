@@ -283,7 +283,7 @@ export class StepRunner {
    *
    * The digests may be stale when the drop commits, because this node may have been paused or lost Raft leadership.
    * `expectedChanges` ensures that no other repair committed in between. Another Raft leader could otherwise have
-   * relied on the replica that this step drops (docs/internals/replication.md).
+   * relied on the replica that this step drops (docs/internals/repair.md).
    *
    * @param digests The digests already read. More replicas are read only if these are not enough.
    */

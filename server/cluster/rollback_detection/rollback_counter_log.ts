@@ -45,7 +45,7 @@ export class RollbackCounterLog {
   /**
    * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. An uncertain log may have lost
    * its last frame, so one is added. That frame was either a torn write, which was never announced, or is corrupt. The
-   * two cases are indistinguishable (docs/internals/storage.md).
+   * two cases are indistinguishable (docs/internals/crash-recovery.md).
    */
   readonly counterAtStart: number;
   /** The peer counters that were on disk at startup. */

@@ -34,7 +34,7 @@ export class FailedReads {
     this.#job = jobs.register({
       name: "offloaded-read",
       impact: "segments cannot be read from the bucket, so their consumers are blocked",
-      advice: 'Restore the object or access to the bucket. See "Old data" in OPERATIONS.md',
+      advice: "Restore the object or access to the bucket. See docs/operating/tiered-storage.md",
       graceMs: GRACE_MS,
     });
   }

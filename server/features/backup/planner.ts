@@ -136,7 +136,7 @@ export class Planner {
     this.#job = jobs.register({
       name: "backup-cycle",
       impact: "no new restore point is written",
-      advice: 'See "When the backup fails" in OPERATIONS.md',
+      advice: "See docs/operating/runbooks/backup-lag.md",
       // `check` already fails on backup lag, which is tracked across planner changes.
       severity: "note",
       // A failover typically causes one or two failed cycles.

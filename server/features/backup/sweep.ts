@@ -108,7 +108,7 @@ export class Sweeper {
     this.#job = context.jobs.register({
       name: "bucket-sweep",
       impact: "expired and deleted data remains in the bucket",
-      advice: 'It is retried automatically. See "When the backup fails" in OPERATIONS.md',
+      advice: "It is retried automatically. See docs/operating/buckets.md",
       // Report after two consecutive failures.
       graceMs: RETRY_SHARE * context.sweepEveryMs / 2,
       stalledAfterMs: Math.max(context.sweepEveryMs, context.cycleMsMax),

@@ -124,7 +124,7 @@ export class Tiers {
       find: () => folding.findExpired(),
       work: (due: Due) => folding.trim(due),
     }].map(({ find, impact, name, severity = "note" as const, work }) => {
-      const advice = 'It is retried automatically. See "Old data" in OPERATIONS.md';
+      const advice = "It is retried automatically. See docs/operating/tiered-storage.md";
       // Report after two consecutive failures. A single failure is normal when nodes restart.
       const graceMs = parts.everyMs / 2;
       const job = parts.jobs.register({ name, impact, advice, severity, graceMs });

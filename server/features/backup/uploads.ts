@@ -128,7 +128,7 @@ export class Uploads {
     this.#job = context.jobs.register({
       name: "segment-upload",
       impact: "sealed segments are not uploaded, so they cannot be offloaded",
-      advice: 'Monitor free disk space. See "When the backup fails" in OPERATIONS.md',
+      advice: "Monitor free disk space. See docs/operating/runbooks/backup-lag.md",
       graceMs: Math.max(GRACE.cycles * context.everyMs, GRACE.msMin),
       stalledAfterMs: STALLED_AFTER_MS,
     });

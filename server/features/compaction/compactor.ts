@@ -157,7 +157,7 @@ export class Compactor {
       name: parts.jobName,
       impact:
         "partitions are not compacted, so they grow and retain overwritten and deleted values",
-      advice: 'It is retried automatically. See "Compacted topics" in OPERATIONS.md',
+      advice: "It is retried automatically. See docs/operating/compaction.md",
       severity: "note",
     });
   }

@@ -127,7 +127,7 @@ export async function sendDeadLetters(
   parts: DeadLetterParts,
   source: DeadLetterSource & { settings: QueueSettings },
   runs: readonly Run[],
-): Promise<{ topic: string; letters: SentDeadLetter[] }> {
+): Promise<{ topic: string; deadLetters: SentDeadLetter[] }> {
   const { index, quotaOwner, queue, settings } = source;
   const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);
   mustAuthorizeDeadLetters(parts, source);
@@ -167,13 +167,13 @@ export async function sendDeadLetters(
     if (afterRead !== undefined) await afterRead;
     // ⛔ Check the quota in the same turn as the charge. Otherwise the steps of all partitions would pass at once.
     if (copyDelayMs(parts, quotaOwner) > 0) return [];
-    const letters = dead.map(encode);
-    const encodedBytes = letters.reduce((sum, { batch }) => sum + batch.length, 0);
+    const deadLetters = dead.map(encode);
+    const encodedBytes = deadLetters.reduce((sum, { batch }) => sum + batch.length, 0);
     const afterEncoding = decompression.maybeYieldAfterCopy(encodedBytes);
     if (afterEncoding !== undefined) await afterEncoding;
-    return await allOf(letters.map(send));
+    return await allOf(deadLetters.map(send));
   };
-  return { topic, letters: await withDeadLetterMemory(parts.routes, { quotaOwner, step }) };
+  return { topic, deadLetters: await withDeadLetterMemory(parts.routes, { quotaOwner, step }) };
 }
 
 /** Returns how long the user's quota delays further dead letters and redriven copies, in milliseconds. */
@@ -325,10 +325,10 @@ export async function findDeadLetters(
   reads: DeadLetterReads,
   { index, queue }: { queue: QueueInfo; index: number | null },
   { count = DEAD_LETTERS_MAX, offset, topic }: { topic: string; offset: number; count?: number },
-): Promise<{ letters: FoundDeadLetter[]; end: number }> {
+): Promise<{ deadLetters: FoundDeadLetter[]; end: number }> {
   const offsets = Array.from({ length: count }, (_, at) => offset + at);
   const { end, messages } = await reads.read(topic, offsets);
-  const letters = messages.flatMap(
+  const deadLetters = messages.flatMap(
     ({ headers, key, offset: deadLetterOffset, timestampMs, value }) => {
       const textOf = (name: string) => {
         const value = headers.find((header) => header.name === HEADER + name)?.value;
@@ -345,5 +345,5 @@ export async function findDeadLetters(
       return [{ deadLetterOffset, partition, offset, attempts, reason, timestampMs, copy }];
     },
   );
-  return { letters, end };
+  return { deadLetters, end };
 }

@@ -46,12 +46,12 @@ export interface Delivery {
 /** Adds the result of one read to a delivery. */
 export function addTo(
   delivery: Delivery,
-  taken: { spans: readonly Span[]; sizeBytes: number; deliveryMax: number },
+  acquired: { spans: readonly Span[]; sizeBytes: number; deliveryMax: number },
 ): void {
-  const count = countOf(taken.spans);
+  const count = countOf(acquired.spans);
   delivery.delivered += count;
-  delivery.count = Math.min(delivery.count - count, taken.deliveryMax - delivery.delivered);
-  delivery.bytesMax -= taken.sizeBytes;
+  delivery.count = Math.min(delivery.count - count, acquired.deliveryMax - delivery.delivered);
+  delivery.bytesMax -= acquired.sizeBytes;
 }
 
 /** Returns the total number of offsets in the spans. */

@@ -38,7 +38,7 @@ const TAKE_RPC = defineService("takes", {
   /** Acquires available messages without waiting. */
   take: rpc<LocalTakeRequest, LocallyAcquired>({
     response: binary(struct<LocallyAcquired>({
-      taken: list(struct<Omit<AcquiredMessages, "lent">>({
+      acquired: list(struct<Omit<AcquiredMessages, "lent">>({
         partition: u32,
         leaderEpoch: u32,
         firstOffset: u64,
@@ -144,9 +144,9 @@ export class ForwardedTakes {
   #serve(request: LocalTakeRequest, from: number): Promise<LocallyAcquired> {
     const { id, quotaOwner, takeId = "" } = request, taking = this.#parts.led.take(request);
     const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);
-    const partitions = taking.then(({ taken }) => {
-      if (taken.length === 0) served.delete(takeId);
-      return [...new Set(taken.map(({ partition }) => partition))];
+    const partitions = taking.then(({ acquired }) => {
+      if (acquired.length === 0) served.delete(takeId);
+      return [...new Set(acquired.map(({ partition }) => partition))];
     }, () => []);
     this.#served.set(from, served.set(takeId, { id, quotaOwner, partitions }));
     return taking;

@@ -178,11 +178,11 @@ export class LeaderQueue {
       for (let reads = 0; reads < READS_MAX && hasCapacity(delivery); reads++) {
         const { count } = delivery;
         const offsets = reads > 0 && all.length === 0 ? Math.max(count, SKIPPED_OFFSETS) : count;
-        const taken = await this.#takeSome(delivery, offsets);
-        if (taken === null) break;
-        if (taken.spans.length > 0) {
-          all.push(taken);
-          addTo(delivery, taken);
+        const acquired = await this.#takeSome(delivery, offsets);
+        if (acquired === null) break;
+        if (acquired.spans.length > 0) {
+          all.push(acquired);
+          addTo(delivery, acquired);
         }
         if (this.isDeferred) break;
       }
@@ -482,15 +482,15 @@ export class LeaderQueue {
   /** Writes one step of dead letters. Returns the throttle time in milliseconds, or `null` if none are left. */
   async #deadLetterSome(): Promise<number | null> {
     const partition = this.#partition, state = this.#state;
-    const dying = state.stored.runs.filter(({ cause }) => cause !== null);
-    if (dying.length === 0) return null;
+    const archiving = state.stored.runs.filter(({ cause }) => cause !== null);
+    if (archiving.length === 0) return null;
     const quotaOwners = Map.groupBy(
-      dying,
+      archiving,
       ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner,
     );
     // ⛔ Commit the failure time first. The dead letter's id includes it, so the next leader needs it to deduplicate.
-    if (!dying.every((run) => this.#committedArchiving.has(run))) await partition.commit();
-    this.#committedArchiving = new Set(dying);
+    if (!archiving.every((run) => this.#committedArchiving.has(run))) await partition.commit();
+    this.#committedArchiving = new Set(archiving);
     const settings = this.#settings;
     if (settings.hasDeadLetters) {
       const delays = [...quotaOwners.keys()].map((quotaOwner) => ({
@@ -504,18 +504,18 @@ export class LeaderQueue {
       }
       if (ms > 0) return ms;
       const source = { queue: this.#info, index: partition.index, quotaOwner, settings };
-      const { letters, topic } = await sendDeadLetters(
+      const { deadLetters, topic } = await sendDeadLetters(
         partition.parts,
         source,
         quotaOwners.get(quotaOwner)!,
       );
-      if (letters.length === 0) return 0;
+      if (deadLetters.length === 0) return 0;
       this.#problem = null;
-      for (const { deadLetterOffset, offset, run } of letters) {
+      for (const { deadLetterOffset, offset, run } of deadLetters) {
         state.archive(offset, run, { topic, offset: deadLetterOffset });
       }
     } else {
-      for (const run of dying) {
+      for (const run of archiving) {
         for (let at = run.first; at < run.end; at++) state.archive(at, run, null);
       }
     }
@@ -561,7 +561,7 @@ export class LeaderQueue {
       await withLimit(partition.parts.clock, SCAN_WAIT_MS_MAX, scan);
     }
     const { at, end } = this.#update();
-    const { dead, letters, lost, next, retried, runs } = state.stored;
+    const { dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
     const { delayed, due, ...counts } = state.counts(at), inLists = this.#lists.counts(at);
     const workers = new Map<string, number>();
     for (const { end, first, lease } of runs) {
@@ -580,12 +580,12 @@ export class LeaderQueue {
       retried,
       dead,
       lost,
-      deadLetters: pendingCountOf(letters),
-      letters,
+      deadLetters: pendingCountOf(deadLetterRanges),
+      deadLetterRanges,
       isFull: state.unacquired >= WAITING_MAX && !this.#lists.wantsList(at),
       problem: this.#problem ?? this.#lists.problem ?? this.#memoryProblem(end) ??
         this.#timingProblem(at),
-      workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
+      workers: [...workers].map(([worker, acquired]) => ({ worker, acquired })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
         ? await this.#timeOf(oldest)
         : null,

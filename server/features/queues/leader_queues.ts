@@ -99,7 +99,7 @@ export class LeaderQueues {
       parts.jobs.register({
         name,
         impact,
-        advice: 'See "Jobs wait in a queue" in OPERATIONS.md',
+        advice: "See docs/operating/runbooks/queue-blocked.md",
         severity: "note",
         graceMs: GRACE_MS,
       });
@@ -240,7 +240,7 @@ export class LeaderQueues {
       new Set(request.partitions.map((index) => all[index]?.name));
     const visited = new Set<string>();
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
-    const taken: AcquiredMessages[] = [];
+    const acquired: AcquiredMessages[] = [];
     const delivery = { ...request, deadlineMs };
     let isPartial = false, isDeferred = false, problem: string | null = null;
     const { deferred, partitions } = ready;
@@ -264,7 +264,7 @@ export class LeaderQueues {
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
         if (queue) queue.quotaOwner = request.quotaOwner;
         for (const some of await queue?.take(delivery) ?? []) {
-          taken.push(some);
+          acquired.push(some);
           addTo(delivery, some);
         }
         mayHaveMore = queue?.hasWork() ?? false;
@@ -281,7 +281,7 @@ export class LeaderQueues {
       if (mayHaveMore) ready.partitions.add(name);
       else ready.partitions.delete(name);
     }
-    return { taken, version, isPartial, isDeferred, problem };
+    return { acquired, version, isPartial, isDeferred, problem };
   }
 
   #readyOf(info: QueueInfo): ReadyPartitions {

@@ -63,7 +63,7 @@ interface Member {
 
 /** The result of one attempt to fill a delivery. */
 interface Round {
-  readonly taken: readonly (AcquiredMessages & { readonly topic: string })[];
+  readonly acquired: readonly (AcquiredMessages & { readonly topic: string })[];
   /** Whether a last attempt was deferred because the member is busy. */
   readonly isDeferred: boolean;
 }
@@ -77,7 +77,7 @@ export interface MemberFetch<R extends Round> {
   /** Acquires messages. With `isBusy`, the member holds other messages and must not receive a last attempt. */
   take(options: { isBusy: boolean }): Promise<R>;
   /** Releases undelivered messages. It must report them to {@link MemberIsolation.onAcknowledged}. */
-  giveBack(taken: R["taken"]): Promise<void>;
+  giveBack(acquired: R["acquired"]): Promise<void>;
 }
 
 /** Dependencies of {@link MemberIsolation}. */
@@ -118,13 +118,13 @@ export class MemberIsolation {
       if (known.isClaimed && !await this.#claim(key)) return null;
     }
     const isBusy = known !== undefined && known.held > 0;
-    const round = await request.take({ isBusy }), [first] = round.taken;
+    const round = await request.take({ isBusy }), [first] = round.acquired;
     if (known !== undefined) known.isClaimed = round.isDeferred;
     if (first === undefined) return round.isDeferred ? null : round;
     const member = this.#findOrAdd(key);
     member.session = request.session;
     member.untilMs = this.#parts.clock.nowMs() + request.leaseMs;
-    for (const { spans } of round.taken) member.held += countOf(spans);
+    for (const { spans } of round.acquired) member.held += countOf(spans);
     // ⛔ A claim may have arrived during the acquisition. The claiming node was told that the member is idle here.
     let mayDeliver = member.claims.size === 0;
     if (mayDeliver && first.deliveryMax === 1) {
@@ -134,7 +134,7 @@ export class MemberIsolation {
       member.isClaimed = !mayDeliver;
     }
     if (mayDeliver) return round;
-    await request.giveBack(round.taken);
+    await request.giveBack(round.acquired);
     return null;
   }
 

@@ -28,7 +28,7 @@ export interface PendingDeadLetter extends Omit<FoundDeadLetter, "copy"> {
 export interface PendingDeadLetters {
   /** The dead-letter topic, or empty if the queue has none. */
   readonly topic: string;
-  readonly letters: readonly PendingDeadLetter[];
+  readonly deadLetters: readonly PendingDeadLetter[];
   /** The offset in that topic at which the next page starts, or `null` on the last page. */
   readonly next: number | null;
 }
@@ -49,28 +49,28 @@ export async function listPendingDeadLetters(
   },
 ): Promise<PendingDeadLetters> {
   const byPartition = new Map(
-    report.partitions.flatMap(({ letters, partition }) =>
-      letters.filter((each) => each.topic === topic).map((each) => [partition, each] as const)
+    report.partitions.flatMap(({ deadLetterRanges: ranges, partition }) =>
+      ranges.filter((each) => each.topic === topic).map((each) => [partition, each] as const)
     ),
   );
   const range = byPartition.size === 0 ? null : await rangeOf(routes, topic);
-  if (range === null) return { topic, letters: [], next: null };
+  if (range === null) return { topic, deadLetters: [], next: null };
   const oldest = byPartition.values().reduce((least, each) => Math.min(least, each.from), Infinity);
-  const letters: PendingDeadLetter[] = [];
+  const deadLetters: PendingDeadLetter[] = [];
   let offset = Math.max(from, oldest, range.first);
   for (let count = 0; count < PAGE_READS_MAX && offset < range.end; count++) {
     const found = await readDeadLetters(routes, { quotaOwner, queue, topic, offset });
-    for (const deadLetter of found.letters) {
+    for (const deadLetter of found.deadLetters) {
       const known = byPartition.get(deadLetter.partition);
       if (known === undefined || !isPending(known, deadLetter.deadLetterOffset)) continue;
-      if (letters.length === PAGE_DEAD_LETTERS_MAX) {
-        return { topic, letters, next: deadLetter.deadLetterOffset };
+      if (deadLetters.length === PAGE_DEAD_LETTERS_MAX) {
+        return { topic, deadLetters, next: deadLetter.deadLetterOffset };
       }
-      letters.push(deadLetter);
+      deadLetters.push(deadLetter);
     }
     offset = found.end;
   }
-  return { topic, letters, next: offset < range.end ? offset : null };
+  return { topic, deadLetters, next: offset < range.end ? offset : null };
 }
 
 /** Returns the source partition of the dead letter at `offset`, or `null` if the queue has no dead letter there. */
@@ -80,24 +80,24 @@ export async function partitionOfDeadLetter(
 ): Promise<number | null> {
   const range = search.topic === "" ? null : await rangeOf(routes, search.topic);
   if (range === null || search.offset < range.first || search.offset >= range.end) return null;
-  const { letters } = await readDeadLetters(routes, { ...search, count: 1 });
-  return letters[0]?.partition ?? null;
+  const { deadLetters } = await readDeadLetters(routes, { ...search, count: 1 });
+  return deadLetters[0]?.partition ?? null;
 }
 
 /** Reads dead letters. The result doesn't reference the read buffers. */
 function readDeadLetters(
   routes: Routes,
   { quotaOwner, queue, ...wanted }: DeadLetterSearch & { offset: number; count?: number },
-): Promise<{ letters: PendingDeadLetter[]; end: number }> {
+): Promise<{ deadLetters: PendingDeadLetter[]; end: number }> {
   return withDeadLetterMemory(routes, {
     quotaOwner,
     step: async (reads) => {
-      const { end, letters } = await findDeadLetters(reads, { queue, index: null }, wanted);
-      const shown = letters.map(({ copy, ...deadLetter }) => ({
+      const { end, deadLetters } = await findDeadLetters(reads, { queue, index: null }, wanted);
+      const shown = deadLetters.map(({ copy, ...deadLetter }) => ({
         ...deadLetter,
         preview: previewOf(copy?.value ?? null),
       }));
-      return { letters: shown, end };
+      return { deadLetters: shown, end };
     },
   });
 }

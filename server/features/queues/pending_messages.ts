@@ -48,7 +48,7 @@ export async function pendingMessages(
   }
   const { dateMs } = partition.now();
   const stateOf = (run: Run): PendingMessage["state"] =>
-    run.lease ? "taken" : run.dateMs > dateMs ? "delayed" : "waiting";
+    run.lease ? "acquired" : run.dateMs > dateMs ? "delayed" : "waiting";
   const byState = Map.groupBy(state.stored.runs.filter(({ cause }) => cause === null), stateOf);
   const shown = [...byState].flatMap(([state, runs]) =>
     runs.values().flatMap(function* ({ attempts, dateMs, end, first, lease }) {

@@ -48,7 +48,7 @@ export interface LocalTakeRequest extends AcquireRequest {
 
 /** One node's response to a take request. */
 export interface LocallyAcquired {
-  readonly taken: readonly AcquiredMessages[];
+  readonly acquired: readonly AcquiredMessages[];
   /** Changes when more messages may be available. */
   readonly version: number;
   /** Whether the node stopped before it had checked everything, so that the caller should retry. */
@@ -62,11 +62,11 @@ export interface LocallyAcquired {
 /** The result of redriving a queue's dead letters. */
 export interface RedriveResult {
   /** Number of messages that are available again. */
-  readonly sent: number;
+  readonly redriven: number;
   /** Number of messages that exist neither in the topic nor as a copy in their dead letter. */
   readonly deleted: number;
   /** Number of dead letters that remain for another call. */
-  readonly left: number;
+  readonly remaining: number;
 }
 
 /** The result of redriving one dead letter. `deleted`: see {@link RedriveResult}. `unknown`: it is not pending. */
@@ -76,7 +76,7 @@ export type RedriveOutcome = "done" | "deleted" | "unknown";
 export interface PendingMessage {
   readonly partition: number;
   readonly offset: number;
-  readonly state: "waiting" | "delayed" | "taken";
+  readonly state: "waiting" | "delayed" | "acquired";
   /** Number of completed delivery attempts. */
   readonly attempts: number;
   /** Due time of a delayed message, in milliseconds since the Unix epoch. */
@@ -100,10 +100,10 @@ export interface QueueTarget {
 export interface QueueNumbers {
   /** Number of messages that are available for delivery. */
   readonly waiting: number;
-  readonly taken: number;
+  readonly acquired: number;
   readonly delayed: number;
   /** Number of archiving messages, whose dead letters aren't written yet. */
-  readonly dying: number;
+  readonly archiving: number;
   /** Number of dead letters that have not been redriven. */
   readonly deadLetters: number;
   /** `retried`, `dead` and `lost` are cumulative. See `StoredQueue`. */
@@ -116,7 +116,7 @@ export interface QueueNumbers {
   readonly isFull: boolean;
   /** A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is none. */
   readonly problem: string | null;
-  readonly workers: readonly { readonly worker: string; readonly taken: number }[];
+  readonly workers: readonly { readonly worker: string; readonly acquired: number }[];
 }
 
 /** The statistics of a queue in one partition. */
@@ -126,5 +126,5 @@ export interface PartitionQueueReport extends QueueNumbers {
   /** The queue's start offset. No message before it is pending. */
   readonly start: number;
   readonly end: number;
-  readonly letters: readonly DeadLetterRange[];
+  readonly deadLetterRanges: readonly DeadLetterRange[];
 }

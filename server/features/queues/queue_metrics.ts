@@ -30,7 +30,7 @@ export interface QueueRow {
   queue: string;
   topic: string;
   waiting: number;
-  taken: number;
+  acquired: number;
   delayed: number;
   /** The largest number of delayed messages in any one partition. */
   delayedMax: number;
@@ -68,7 +68,7 @@ export class QueueMeter {
     }),
     defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
       walrus_queue_available_messages: gauge("Messages ready for delivery.", (row) => row.waiting),
-      walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.taken),
+      walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.acquired),
       walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
       walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
       walrus_queue_redeliveries: gauge(
@@ -129,12 +129,12 @@ export class QueueMeter {
         queue: report.queue,
         topic: report.topic,
         waiting: report.waiting,
-        taken: report.taken,
+        acquired: report.acquired,
         delayed: report.delayed,
         delayedMax: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
         retried: report.retried,
         workers: report.workers.length,
-        deadLetters: report.deadLetters + report.dying,
+        deadLetters: report.deadLetters + report.archiving,
         oldestMs: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
         isFull: report.isFull,
         problem: report.problem,

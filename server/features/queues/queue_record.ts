@@ -44,7 +44,7 @@ type Fields = readonly (number | string)[];
 /** An immutable copy of one queue's persisted state. The next record is a delta from it. */
 export interface QueueImage {
   readonly totals: Fields;
-  readonly letters: Fields;
+  readonly deadLetterRanges: Fields;
   readonly lists: Fields;
   /** The runs in their persisted form. */
   readonly runs: readonly Run[];
@@ -53,16 +53,22 @@ export interface QueueImage {
 }
 
 const NONE: Fields = [0];
-const NO_IMAGE: QueueImage = { totals: [], letters: NONE, lists: NONE, runs: [], source: [] };
+const NO_IMAGE: QueueImage = {
+  totals: [],
+  deadLetterRanges: NONE,
+  lists: NONE,
+  runs: [],
+  source: [],
+};
 
 /** Returns the queue's current image. It reuses the runs of `before` if none has changed. */
 export function imageOf(queue: StoredQueue, before: QueueImage = NO_IMAGE): QueueImage {
-  const { letters, runs } = queue, isSame = areEqual(runs, before.source);
+  const { deadLetterRanges, runs } = queue, isSame = areEqual(runs, before.source);
   return {
     totals: TOTALS.map((name) => queue[name]),
-    letters: letters.length === 0 ? NONE : [
-      letters.length,
-      ...letters.flatMap((
+    deadLetterRanges: deadLetterRanges.length === 0 ? NONE : [
+      deadLetterRanges.length,
+      ...deadLetterRanges.flatMap((
         { count, from, redriven, topic },
       ) => [topic, count, from, redriven.length, ...redriven]),
     ],
@@ -147,14 +153,14 @@ export function writeChanges(
 ): void {
   const splices = before.runs === after.runs ? [] : splicesBetween(before.runs, after.runs);
   const sections = (areEqual(before.totals, after.totals) ? 0 : HAS_TOTALS) |
-    (areEqual(before.letters, after.letters) ? 0 : HAS_DEAD_LETTERS) |
+    (areEqual(before.deadLetterRanges, after.deadLetterRanges) ? 0 : HAS_DEAD_LETTERS) |
     (areEqual(before.lists, after.lists) ? 0 : HAS_LISTS) |
     (splices.length === 0 ? 0 : HAS_RUNS);
   if (sections === 0) return;
   writeVarint(writer, id);
   writer.u8(sections);
   if (sections & HAS_TOTALS) writeFields(writer, after.totals);
-  if (sections & HAS_DEAD_LETTERS) writeFields(writer, after.letters);
+  if (sections & HAS_DEAD_LETTERS) writeFields(writer, after.deadLetterRanges);
   if (sections & HAS_LISTS) writeFields(writer, after.lists);
   if (sections & HAS_RUNS) writeSplices(writer, { splices, runs: after.runs, at });
 }
@@ -245,7 +251,7 @@ export function decodeQueues(bytes: Uint8Array, at: CurrentTime): Map<number, St
 }
 
 function readDeadLetters(reader: ByteReader, queue: StoredQueue): void {
-  queue.letters = Array.from(
+  queue.deadLetterRanges = Array.from(
     { length: readVarint(reader) },
     () => ({
       topic: reader.string(),

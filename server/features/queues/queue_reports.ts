@@ -32,8 +32,8 @@ export function queueReport(
   const sum = (of: (report: PartitionQueueReport) => number) =>
     partitions.reduce((total, report) => total + of(report), 0);
   const workers = new Map<string, number>();
-  for (const { taken, worker } of partitions.flatMap((report) => report.workers)) {
-    workers.set(worker, (workers.get(worker) ?? 0) + taken);
+  for (const { acquired, worker } of partitions.flatMap((report) => report.workers)) {
+    workers.set(worker, (workers.get(worker) ?? 0) + acquired);
   }
   const oldestMs = partitions.reduce((ms, each) => Math.min(ms, each.oldestMs ?? ms), Infinity);
   return {
@@ -43,9 +43,9 @@ export function queueReport(
     partitions,
     unavailable: Math.max(0, count - partitions.length),
     waiting: sum(({ waiting }) => waiting),
-    taken: sum(({ taken }) => taken),
+    acquired: sum(({ acquired }) => acquired),
     delayed: sum(({ delayed }) => delayed),
-    dying: sum(({ dying }) => dying),
+    archiving: sum(({ archiving }) => archiving),
     deadLetters: sum(({ deadLetters }) => deadLetters),
     retried: sum(({ retried }) => retried),
     dead: sum(({ dead }) => dead),
@@ -54,7 +54,7 @@ export function queueReport(
     isFull: partitions.some(({ isFull }) => isFull),
     problem: partitions.find(({ problem }) => problem !== null)?.problem ?? null,
     workers: [...workers].sort((a, b) => b[1] - a[1]).slice(0, WORKERS_MAX)
-      .map(([worker, taken]) => ({ worker, taken })),
+      .map(([worker, acquired]) => ({ worker, acquired })),
   };
 }
 
@@ -66,9 +66,9 @@ export function emptyReport(id: number, partition: number): PartitionQueueReport
     start: 0,
     end: 0,
     waiting: 0,
-    taken: 0,
+    acquired: 0,
     delayed: 0,
-    dying: 0,
+    archiving: 0,
     deadLetters: 0,
     retried: 0,
     dead: 0,
@@ -77,7 +77,7 @@ export function emptyReport(id: number, partition: number): PartitionQueueReport
     isFull: false,
     problem: null,
     workers: NONE,
-    letters: NONE,
+    deadLetterRanges: NONE,
   };
 }
 

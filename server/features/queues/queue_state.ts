@@ -99,15 +99,15 @@ export interface StoredQueue {
   /** Cumulative count of messages that were deleted or unreadable before they were acknowledged. */
   lost: number;
   /** The pending dead letters, with one element per dead-letter topic. */
-  letters: DeadLetterRange[];
+  deadLetterRanges: DeadLetterRange[];
 }
 
 /** Number of messages before `next` in each state. */
 export interface QueueCounts {
   due: number;
   delayed: number;
-  taken: number;
-  dying: number;
+  acquired: number;
+  archiving: number;
 }
 
 const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
@@ -119,14 +119,15 @@ export class QueueState {
   heldMax: number = Infinity;
   /** Number of messages in all runs, and in acquired runs. */
   #listed = 0;
-  #taken = 0;
+  #acquired = 0;
   #prefersNew = false;
   #isDeferred = false;
   readonly #ended: EndedLeases;
 
   constructor(stored: StoredQueue) {
     this.stored = stored;
-    const hasDead = stored.letters.length > 0 || stored.runs.some(({ cause }) => cause !== null);
+    const hasDead = stored.deadLetterRanges.length > 0 ||
+      stored.runs.some(({ cause }) => cause !== null);
     this.#ended = new EndedLeases(hasDead ? stored.next : 0);
     for (const run of stored.runs) this.#count(run, 1);
   }
@@ -146,7 +147,7 @@ export class QueueState {
       retried: 0,
       dead: 0,
       lost: 0,
-      letters: [],
+      deadLetterRanges: [],
     });
   }
 
@@ -163,7 +164,7 @@ export class QueueState {
 
   /** Number of messages in runs that are not acquired. */
   get unacquired(): number {
-    return this.#listed - this.#taken;
+    return this.#listed - this.#acquired;
   }
 
   /** Number of messages that can still be added to the runs. */
@@ -177,10 +178,10 @@ export class QueueState {
   }
 
   counts({ dateMs }: CurrentTime): QueueCounts {
-    const counts = { due: 0, delayed: 0, taken: this.#taken, dying: 0 };
+    const counts = { due: 0, delayed: 0, acquired: this.#acquired, archiving: 0 };
     for (const run of this.stored.runs) {
       if (run.lease !== null) continue;
-      const state = run.cause !== null ? "dying" : run.dateMs > dateMs ? "delayed" : "due";
+      const state = run.cause !== null ? "archiving" : run.dateMs > dateMs ? "delayed" : "due";
       counts[state] += run.end - run.first;
     }
     return counts;
@@ -191,7 +192,7 @@ export class QueueState {
    * messages, so that neither starve. `end` is the partition's readable end offset.
    */
   nextToRead(end: number, at: CurrentTime, policy: QueuePolicy): Span | null {
-    if (this.#taken >= policy.acquiredMax) return null;
+    if (this.#acquired >= policy.acquiredMax) return null;
     const { next, runs } = this.stored;
     const hasNew = next < end && this.capacity > 0;
     this.#prefersNew = !this.#prefersNew && !this.#isDeferred;
@@ -207,7 +208,7 @@ export class QueueState {
   /** Whether {@link nextToRead} would return a span. */
   hasWork(end: number, at: CurrentTime, policy: QueuePolicy): boolean {
     const { next, runs } = this.stored;
-    return this.#taken < policy.acquiredMax &&
+    return this.#acquired < policy.acquiredMax &&
       ((next < end && this.capacity > 0) || runs.some((run) => isDue(run, at)));
   }
 
@@ -223,8 +224,8 @@ export class QueueState {
     wanted: { count: number; lease: Lease; delivered?: number; isBusy?: boolean | undefined },
     { at, policy }: { at: CurrentTime; policy: QueuePolicy },
   ): AcquiredSpan[] {
-    let left = Math.min(wanted.count, policy.acquiredMax - this.#taken);
-    const taken: AcquiredSpan[] = [];
+    let left = Math.min(wanted.count, policy.acquiredMax - this.#acquired);
+    const acquired: AcquiredSpan[] = [];
     let { delivered = 0 } = wanted;
     this.#isDeferred = false;
     const acquireRun = (run: Run): Run[] => {
@@ -236,7 +237,7 @@ export class QueueState {
       const end = Math.min(run.end, run.first + left);
       left -= end - run.first;
       delivered += end - run.first;
-      taken.push({ first: run.first, end, attempt: run.attempts + 1 });
+      acquired.push({ first: run.first, end, attempt: run.attempts + 1 });
       const given = { ...run, end, dateMs: 0, lease: wanted.lease };
       return end === run.end ? [given] : [given, { ...run, first: end }];
     };
@@ -249,7 +250,7 @@ export class QueueState {
       after = end;
     }
     // ⛔ `next` advances past a message only when it is added to the runs, and never past offsets that weren't read.
-    if (stored.next < read.first) return taken;
+    if (stored.next < read.first) return acquired;
     for (const found of read.messages) {
       if (found.end <= stored.next) continue;
       const first = stored.next = Math.max(stored.next, found.first);
@@ -264,16 +265,18 @@ export class QueueState {
         this.#insert(stored.runs.length, isLater ? run : acquireRun(run)[0]!);
         stored.next = end;
       }
-      if (end < found.end) return taken;
+      if (end < found.end) return acquired;
     }
     stored.next = Math.max(stored.next, read.end);
-    return taken;
+    return acquired;
   }
 
   /** Returns the size limit that these messages impose on their delivery. Call it directly after {@link take}. */
-  deliveryMaxFor(taken: readonly AcquiredSpan[], policy: QueuePolicy): number {
+  deliveryMaxFor(acquired: readonly AcquiredSpan[], policy: QueuePolicy): number {
     let max = DELIVERY_UNLIMITED;
-    for (const { first } of taken) max = Math.min(max, deliveryMaxOf(this.runAt(first)!, policy));
+    for (const { first } of acquired) {
+      max = Math.min(max, deliveryMaxOf(this.runAt(first)!, policy));
+    }
     return max;
   }
 
@@ -293,12 +296,12 @@ export class QueueState {
     if (this.holds(acks)) return true;
     if (acks.first >= acks.end || acks.end - acks.first > LATE_OFFSETS_MAX) return false;
     const history = this.#ended.historyOf(acks, acks.holder);
-    let taken = this.#taken;
+    let acquired = this.#acquired;
     for (let offset = acks.first; offset < acks.end; offset++) {
       const run = this.runAt(offset);
       if (run?.lease?.holder === acks.holder) continue;
       if (!this.#isValidLate(acks, { history, offset, run })) return false;
-      if (acks.action === "extend" && ++taken > policy.acquiredMax) return false;
+      if (acks.action === "extend" && ++acquired > policy.acquiredMax) return false;
     }
     return true;
   }
@@ -402,7 +405,7 @@ export class QueueState {
 
   /** Ends expired leases, and all leases of the given holder or session. Returns whether there were any. */
   expire(at: CurrentTime, policy: QueuePolicy, holder?: string): boolean {
-    if (this.#taken === 0) return false;
+    if (this.#acquired === 0) return false;
     const isOver = ({ lease }: Run) =>
       lease !== null && (lease.untilMs <= at.nowMs || (lease.session ?? lease.holder) === holder);
     if (!this.stored.runs.some(isOver)) return false;
@@ -420,7 +423,7 @@ export class QueueState {
    * ⛔ Q19: the protocol doesn't report which messages were processed. So only a message's first few closes are free.
    */
   closeSession(session: string, now: { at: CurrentTime; policy: QueuePolicy }): boolean {
-    const acquiredBefore = this.#taken;
+    const acquiredBefore = this.#acquired;
     this.#change({ first: 0, end: Infinity }, (run) => {
       if (run.lease?.session !== session) return [run];
       const closes = (run.closes ?? 0) + 1;
@@ -428,17 +431,17 @@ export class QueueState {
       const cause = "consumers repeatedly closed without acknowledging the message";
       return this.#expireLease(run, { ...now, cause });
     });
-    return this.#taken < acquiredBefore;
+    return this.#acquired < acquiredBefore;
   }
 
   /** Releases the messages of a take request whose response was lost. Returns whether there were any. */
   cancelTake(takeId: string): boolean {
-    const acquiredBefore = this.#taken;
+    const acquiredBefore = this.#acquired;
     this.#change(
       { first: 0, end: Infinity },
       (run) => [run.lease?.takeId === takeId ? { ...run, lease: null } : run],
     );
-    return this.#taken < acquiredBefore;
+    return this.#acquired < acquiredBefore;
   }
 
   #expireLease(run: Run, how: { at: CurrentTime; policy: QueuePolicy; cause: string }): Run[] {
@@ -581,16 +584,20 @@ export class QueueState {
    *
    * @param letter The location of the dead letter, or `null` if dead-lettering is disabled.
    */
-  archive(offset: number, dying: Run, deadLetter: { topic: string; offset: number } | null): void {
+  archive(
+    offset: number,
+    archiving: Run,
+    deadLetter: { topic: string; offset: number } | null,
+  ): void {
     const run = this.runAt(offset);
-    if (run === undefined || run.cause === null || run.dateMs !== dying.dateMs) return;
+    if (run === undefined || run.cause === null || run.dateMs !== archiving.dateMs) return;
     this.#change({ first: offset, end: offset + 1 }, () => []);
     if (deadLetter === null) return;
-    const known = this.stored.letters.find(({ topic }) => topic === deadLetter.topic);
-    const others = this.stored.letters.filter((each) => each !== known).slice(
+    const known = this.stored.deadLetterRanges.find(({ topic }) => topic === deadLetter.topic);
+    const others = this.stored.deadLetterRanges.filter((each) => each !== known).slice(
       1 - DEAD_LETTER_TOPICS_MAX,
     );
-    this.stored.letters = [...others, {
+    this.stored.deadLetterRanges = [...others, {
       topic: deadLetter.topic,
       from: Math.min(deadLetter.offset, known?.from ?? Infinity),
       count: (known?.count ?? 0) + 1,
@@ -650,7 +657,7 @@ export class QueueState {
 
   #count({ end, first, lease }: Run, sign: 1 | -1): void {
     this.#listed += sign * (end - first);
-    if (lease !== null) this.#taken += sign * (end - first);
+    if (lease !== null) this.#acquired += sign * (end - first);
   }
 }
 

@@ -22,7 +22,7 @@ const offsetsIn = ({ end, first }: { first: number; end: number }) =>
 
 /** The reference model's state of one message. */
 interface Naive {
-  state: "waiting" | "taken" | "dying" | "finished";
+  state: "waiting" | "acquired" | "archiving" | "finished";
   attempts: number;
   dueMs: number;
   holder: string;
@@ -69,24 +69,24 @@ class Both {
         assert.ok(message.state === "waiting" && message.dueMs <= this.nowMs && count-- > 0);
         assert.equal(span.attempt, message.attempts + 1);
         Object.assign(message, {
-          state: "taken",
+          state: "acquired",
           holder,
           untilMs: lease.untilMs,
           isPersistent: false,
         });
       }
     }
-    assert.ok(this.all.filter(({ state }) => state === "taken").length <= POLICY.acquiredMax);
+    assert.ok(this.all.filter(({ state }) => state === "acquired").length <= POLICY.acquiredMax);
     return spans.length;
   }
 
   acknowledge(acks: Acknowledgement): void {
     const { action, holder } = acks;
     const standings = offsetsIn(acks).map((offset) => this.#standingOf(offset, acks));
-    const taken = this.all.filter(({ state }) => state === "taken").length +
+    const acquired = this.all.filter(({ state }) => state === "acquired").length +
       standings.filter((standing) => standing === "late").length;
     const isValid = !standings.includes("lost") &&
-      (action !== "extend" || taken <= POLICY.acquiredMax);
+      (action !== "extend" || acquired <= POLICY.acquiredMax);
     const ms = action === "extend" ? 50 : undefined;
     assert.equal(this.state.acknowledge({ ...acks, ms }, momentAt(this.nowMs), POLICY), isValid);
     for (const [index, standing] of isValid ? standings.entries() : []) {
@@ -101,14 +101,20 @@ class Both {
       else if (action !== "extend") this.#fail(message, action === "reject");
       else {
         const untilMs = this.nowMs + 50;
-        Object.assign(message, { state: "taken", holder, untilMs, isPersistent: true, dueMs: 0 });
+        Object.assign(message, {
+          state: "acquired",
+          holder,
+          untilMs,
+          isPersistent: true,
+          dueMs: 0,
+        });
       }
     }
   }
 
   #standingOf(offset: number, { action, holder }: Acknowledgement) {
     const message = this.all[offset]!, ending = message.endings.get(holder);
-    if (message.state === "taken" && message.holder === holder) return "held";
+    if (message.state === "acquired" && message.holder === holder) return "held";
     const isLapsed = message.expiredLease === holder || (action === "accept" && ending === "lapse");
     if (message.state === "waiting" && isLapsed) return "late";
     const isFinished = message.state === "finished" && offset < this.state.stored.next;
@@ -118,7 +124,7 @@ class Both {
   }
 
   #fail(message: Naive, isLast: boolean): void {
-    message.state = ++message.attempts >= POLICY.attemptsMax || isLast ? "dying" : "waiting";
+    message.state = ++message.attempts >= POLICY.attemptsMax || isLast ? "archiving" : "waiting";
     message.expiredLease = null;
     message.dueMs = this.nowMs + POLICY.delayMs(message.attempts);
   }
@@ -126,7 +132,7 @@ class Both {
   wait(ms: number): void {
     this.state.expire(momentAt(this.nowMs += ms), POLICY);
     for (const message of this.all) {
-      if (message.state !== "taken" || message.untilMs > this.nowMs) continue;
+      if (message.state !== "acquired" || message.untilMs > this.nowMs) continue;
       this.#fail(message, false);
       message.endings.set(message.expiredLease = message.holder, "lapse");
     }
@@ -136,10 +142,10 @@ class Both {
     const at = momentAt(this.nowMs);
     const record = encodeQueues([[7, this.state.stored]], at);
     this.state = new QueueState(decodeQueues(record, at).get(7)!);
-    const hasDead = this.all.some(({ state }) => state === "dying");
+    const hasDead = this.all.some(({ state }) => state === "archiving");
     this.doubtBefore = hasDead ? this.state.stored.next : 0;
     for (const message of this.all) {
-      if (message.state === "taken" && !message.isPersistent) message.state = "waiting";
+      if (message.state === "acquired" && !message.isPersistent) message.state = "waiting";
       message.endings.clear();
       message.expiredLease = null;
     }
@@ -149,7 +155,13 @@ class Both {
     const { next } = this.state.stored;
     for (const [offset, { state }] of this.all.slice(0, next).entries()) {
       const run = this.state.runAt(offset);
-      const found = !run ? "finished" : run.lease ? "taken" : run.cause ? "dying" : "waiting";
+      const found = !run
+        ? "finished"
+        : run.lease
+        ? "acquired"
+        : run.cause
+        ? "archiving"
+        : "waiting";
       assert.equal(found, state, `offset ${offset}`);
     }
   }
@@ -178,7 +190,10 @@ Deno.test("QueueState matches the reference model, also after encoding and decod
     }
     // Lease expiry eventually completes all messages.
     for (let round = 0; round < 30; round++, both.wait(100)) while (both.take("c", 5) >= 0);
-    assert.deepEqual(both.all.filter(({ state }) => state === "waiting" || state === "taken"), []);
+    assert.deepEqual(
+      both.all.filter(({ state }) => state === "waiting" || state === "acquired"),
+      [],
+    );
   }));
 });
 
@@ -225,7 +240,12 @@ Deno.test("QueueState.restore() waits until an archiving message is complete", (
   state.acknowledge({ first: 0, end: 1, holder: "a", action: "reject" }, momentAt(0), POLICY);
   assert.equal(state.restore(0), "later");
   state.archive(0, state.runAt(0)!, { topic: "dlq.t", offset: 4 });
-  assert.deepEqual(state.stored.letters, [{ topic: "dlq.t", from: 4, count: 1, redriven: [] }]);
+  assert.deepEqual(state.stored.deadLetterRanges, [{
+    topic: "dlq.t",
+    from: 4,
+    count: 1,
+    redriven: [],
+  }]);
   assert.deepEqual([state.restore(0), state.restore(0), state.restore(1)], [
     "done",
     "needless",

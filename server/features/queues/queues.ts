@@ -187,9 +187,9 @@ export class Queues {
       const round =
         await (request.isPortable ? this.#takeOnce(request) : this.#takeShared(request));
       if (round === null) break;
-      const { empty, isPartial, problem, taken } = round;
-      if (taken.length > 0 && !request.signals.some(isAborted)) return taken;
-      if (taken.length > 0) return await this.giveBack(request, taken).then(() => []);
+      const { empty, isPartial, problem, acquired } = round;
+      if (acquired.length > 0 && !request.signals.some(isAborted)) return acquired;
+      if (acquired.length > 0) return await this.giveBack(request, acquired).then(() => []);
       const nowMs = clock.nowMs();
       const leftMs = startMs + request.waitMs - nowMs;
       failingMs = problem === null ? Infinity : Math.min(failingMs, nowMs);
@@ -214,10 +214,10 @@ export class Queues {
    */
   async giveBack(
     { holder, owner = "", queue }: Pick<TakeRequest, "holder" | "owner" | "queue">,
-    taken: readonly Taken[],
+    acquired: readonly Taken[],
   ): Promise<void> {
     await Promise.allSettled(
-      taken.map(({ partition, spans, topic }) =>
+      acquired.map(({ partition, spans, topic }) =>
         this.acknowledge(
           { owner, queue, topic, partition },
           returnsOf(spans, holder),
@@ -238,7 +238,7 @@ export class Queues {
         session,
         leaseMs,
         take: (options) => this.#takeOnce(request, options),
-        giveBack: (taken) => this.giveBack(request, taken),
+        giveBack: (acquired) => this.giveBack(request, acquired),
       });
       if (round !== null) return round;
       await sleep(clock, waitMs);
@@ -266,7 +266,7 @@ export class Queues {
       }
     }
     const round = {
-      taken: [] as Taken[],
+      acquired: [] as Taken[],
       empty: [] as EmptyPartition[],
       isPartial: false,
       isDeferred: false,
@@ -295,8 +295,8 @@ export class Queues {
       try {
         const response = await this.#takeAt(node, wanted);
         if (response === null) break;
-        for (const some of response.taken) {
-          round.taken.push(Object.assign(some, { topic }));
+        for (const some of response.acquired) {
+          round.acquired.push(Object.assign(some, { topic }));
           addTo(delivery, some);
         }
         round.empty.push({ node, id, version: response.version });
@@ -392,7 +392,7 @@ export class Queues {
       PARTITION_LIMIT,
     );
     const sum = (key: keyof RedriveResult) => results.reduce((total, some) => total + some[key], 0);
-    return { sent: sum("sent"), deleted: sum("deleted"), left: sum("left") };
+    return { redriven: sum("redriven"), deleted: sum("deleted"), remaining: sum("remaining") };
   }
 
   /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
@@ -491,7 +491,7 @@ export class Queues {
     const [report] = await this.#reportsOf([await this.#mustFind(name)]);
     const targets = report!.partitions
       .filter((each) => each.partition === (partition ?? each.partition))
-      .filter(({ delayed, taken, waiting }) => waiting + delayed + taken > 0)
+      .filter(({ delayed, acquired, waiting }) => waiting + delayed + acquired > 0)
       .slice(0, LISTED_PARTITIONS_MAX)
       .map(({ partition }) => this.#change({ ...name, partition }, this.#rpc.unfinished, []));
     return (await Promise.all(targets)).flat();

@@ -69,7 +69,7 @@ const STEP = fc.oneof(
   { weight: 6, arbitrary: fc.constant((log: Log) => void log.write()) },
   ID.map((id) => (log: Log) => void log.queue(id).stored.next++),
   fc.tuple(ID, fc.nat(2)).map(([id, length]) => (log: Log) => {
-    log.queue(id).stored.letters = Array(length).fill({
+    log.queue(id).stored.deadLetterRanges = Array(length).fill({
       topic: "dlq.t",
       from: 3,
       redriven: [4 + length],

@@ -33,8 +33,8 @@ export function isPending({ from, redriven }: DeadLetterRange, deadLetterOffset:
 }
 
 /** Counts the pending dead letters. A topic that wasn't read to its end counts as at least one. */
-export function pendingCountOf(letters: readonly DeadLetterRange[]): number {
-  return letters.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
+export function pendingCountOf(ranges: readonly DeadLetterRange[]): number {
+  return ranges.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
 }
 
 /** Executes one redrive request. `LeaderQueue` creates it, and commits the state record afterwards. */
@@ -60,13 +60,15 @@ export class Redrive {
   /** Redrives dead letters until the time limit is reached or the queue has no capacity. */
   async all(): Promise<RedriveResult> {
     const { stored } = this.#state;
-    const result = { sent: 0, deleted: 0, left: 0 };
+    const result = { redriven: 0, deleted: 0, remaining: 0 };
     try {
-      await this.#repeat((reads) => stored.letters.length > 0 && this.#redriveSome(reads, result));
+      await this.#repeat((reads) =>
+        stored.deadLetterRanges.length > 0 && this.#redriveSome(reads, result)
+      );
     } catch (error) {
-      if (result.sent + result.deleted === 0) throw error;
+      if (result.redriven + result.deleted === 0) throw error;
     }
-    return { ...result, left: pendingCountOf(stored.letters) };
+    return { ...result, remaining: pendingCountOf(stored.deadLetterRanges) };
   }
 
   /**
@@ -102,25 +104,27 @@ export class Redrive {
 
   async #redriveSome(
     reads: DeadLetterReads,
-    result: { sent: number; deleted: number },
+    result: { redriven: number; deleted: number },
   ): Promise<boolean> {
-    const state = this.#state, all = state.stored.letters, known = all[0]!;
-    const { end, letters, next, stable } = await this.#readPending(reads, known);
+    const state = this.#state, all = state.stored.deadLetterRanges, known = all[0]!;
+    const { end, deadLetters, next, stable } = await this.#readPending(reads, known);
     const { first } = this.#partition.mustFindEndOffsets();
-    const copies = await this.#appendCopies(letters, first);
+    const copies = await this.#appendCopies(deadLetters, first);
     if (copies === null) return false;
     // Retry if a concurrent redrive, a new dead letter or a deletion has changed the state.
-    if (state.stored.letters !== all || this.#partition.mustFindEndOffsets().first > first) {
+    if (
+      state.stored.deadLetterRanges !== all || this.#partition.mustFindEndOffsets().first > first
+    ) {
       return true;
     }
     let { count } = known, from = end;
-    for (const deadLetter of letters) {
+    for (const deadLetter of deadLetters) {
       const outcome = this.#restore(deadLetter, { copies, first });
       if (outcome === "later") {
         from = deadLetter.deadLetterOffset;
         break;
       }
-      if (outcome !== "needless") result[outcome === "done" ? "sent" : "deleted"]++;
+      if (outcome !== "needless") result[outcome === "done" ? "redriven" : "deleted"]++;
       count = Math.max(0, count - 1);
     }
     // Dead letters may be duplicated or deleted, so `count` is unreliable. Only the topic's end proves completion.
@@ -136,7 +140,7 @@ export class Redrive {
   ): Promise<RedriveOutcome> {
     if (this.#deadLettersWith(topic, deadLetterOffset) === undefined) return "unknown";
     const wanted = { topic, offset: deadLetterOffset, count: 1 };
-    const { letters: [deadLetter] } = await findDeadLetters(reads, this.#source, wanted);
+    const { deadLetters: [deadLetter] } = await findDeadLetters(reads, this.#source, wanted);
     if (deadLetter === undefined) return "unknown";
     const { first } = this.#partition.mustFindEndOffsets();
     const copies = await this.#appendCopies([deadLetter], first);
@@ -164,7 +168,7 @@ export class Redrive {
 
   /** Returns the topic's state if this dead letter is pending. @throws {RejectedError} at {@link REDRIVEN_MAX}. */
   #deadLettersWith(topic: string, deadLetterOffset: number): DeadLetterRange | undefined {
-    const known = this.#state.stored.letters.find((each) => each.topic === topic);
+    const known = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
     if (known === undefined || !isPending(known, deadLetterOffset)) return undefined;
     if (known.redriven.length < REDRIVEN_MAX || deadLetterOffset === known.from) return known;
     throw new RejectedError(
@@ -175,13 +179,13 @@ export class Redrive {
 
   /** Advances `from` toward the first pending dead letter. Returns whether another read is needed. */
   async #passRedriven(reads: DeadLetterReads, topic: string): Promise<boolean> {
-    const known = this.#state.stored.letters.find((each) => each.topic === topic);
+    const known = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
     if (known === undefined) return false;
-    const { end, letters, next, stable } = await this.#readPending(reads, known);
-    if (!this.#state.stored.letters.includes(known)) return true;
-    const from = letters[0]?.deadLetterOffset ?? end;
+    const { end, deadLetters, next, stable } = await this.#readPending(reads, known);
+    if (!this.#state.stored.deadLetterRanges.includes(known)) return true;
+    const from = deadLetters[0]?.deadLetterOffset ?? end;
     this.#replace(known, from >= next ? null : { ...known, from });
-    return letters.length === 0 && from < stable;
+    return deadLetters.length === 0 && from < stable;
   }
 
   /** Reads once from `known.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
@@ -193,11 +197,13 @@ export class Redrive {
         return { first: 0, next: 0, stable: 0 };
       });
     const offset = Math.max(known.from, first);
-    if (offset >= stable) return { letters: [], end: offset, next, stable };
-    const { end, letters } = await findDeadLetters(reads, this.#source, { topic, offset });
+    if (offset >= stable) return { deadLetters: [], end: offset, next, stable };
+    const { end, deadLetters } = await findDeadLetters(reads, this.#source, { topic, offset });
     if (end === offset) throw new UnavailableError(`${topic} is temporarily unreadable`);
-    const pending = letters.filter(({ deadLetterOffset }) => isPending(known, deadLetterOffset));
-    return { letters: pending, end, next, stable };
+    const pending = deadLetters.filter(({ deadLetterOffset }) =>
+      isPending(known, deadLetterOffset)
+    );
+    return { deadLetters: pending, end, next, stable };
   }
 
   /**
@@ -205,12 +211,12 @@ export class Redrive {
    * committed, or `null` if the caller's quota is exhausted.
    */
   async #appendCopies(
-    letters: readonly FoundDeadLetter[],
+    deadLetters: readonly FoundDeadLetter[],
     first: number,
   ): Promise<FoundDeadLetter[] | null> {
     const { parts, topic } = this.#partition;
     // ⛔ Skip compacted topics, where the old value would overwrite a newer one.
-    const deleted = letters.filter(({ copy, offset }) =>
+    const deleted = deadLetters.filter(({ copy, offset }) =>
       offset < first && copy && !isCompacted(topic)
     );
     if (deleted.length === 0) return [];
@@ -241,7 +247,9 @@ export class Redrive {
     const { stored } = this.#state;
     const kept = next &&
       { ...next, redriven: next.redriven.filter((offset) => offset >= next.from) };
-    stored.letters = stored.letters.flatMap((each) => each === known ? kept ?? [] : each);
+    stored.deadLetterRanges = stored.deadLetterRanges.flatMap((each) =>
+      each === known ? kept ?? [] : each
+    );
     this.#partition.changed();
   }
 }

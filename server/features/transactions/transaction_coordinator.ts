@@ -212,7 +212,7 @@ export class TransactionCoordinator {
 
   constructor(parts: TransactionCoordinatorParts) {
     this.#parts = parts;
-    const advice = 'See "A transaction stays open" in OPERATIONS.md';
+    const advice = "See docs/operating/runbooks/long-running-transaction.md";
     this.#markerJob = parts.jobs.register({
       name: "transaction-marker",
       impact: "a transaction marker can't be written, which blocks read_committed consumers",

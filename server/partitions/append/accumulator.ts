@@ -2,7 +2,8 @@
  * Combines the batches that arrive for a partition in one event loop turn into one append, across connections.
  *
  * With many connections and one request in flight on each, every append would otherwise carry a single message and pay
- * the per-append cost of each layer. There is no linger time. A microtask drains the accumulator after the socket reads.
+ * the per-append cost of each layer. There is no linger time. A microtask drains the accumulator after the socket
+ * reads.
  *
  * @module
  */

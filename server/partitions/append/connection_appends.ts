@@ -68,8 +68,8 @@ export class ConnectionAppends {
 
   /**
    * ⛔ Call this after rejecting a batch with a retriable error. Later batches are rejected too until the client has the
-   * response. Otherwise they would overtake the retry, and in a compacted topic an older value would replace a newer one.
-   * Call the returned function once the response is sent.
+   * response. Otherwise they would overtake the retry, and in a compacted topic an older value would replace a newer
+   * one. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void {
     return (this.#context.queues.get(partition) ?? this.#addQueue(partition)).postpone();

@@ -22,7 +22,7 @@ import { APPEND_RPC } from "./forward.ts";
 const batchOf = (text: string, messages = 1) =>
   producedBatch({ values: Array.from({ length: messages }, () => text) });
 
-/** A leader that another node calls. It answers each flight with what `answer` returns; `null`: with the next one. */
+/** A remote leader. It responds with the callback's result. `null` redirects the request to the next segment. */
 function setUp(
   answer: (partition: string, messages: number[]) => BatchResult[] | Error | null,
   settings: Readonly<Record<string, string>> = {},
@@ -73,12 +73,12 @@ function setUp(
   return { appends: connect(), clock, connect, flights, settled };
 }
 
-/** Resolves when a batch is on its way, so that later ones don't join it. */
+/** Resolves when a batch is in flight, so that later batches aren't merged with it. */
 async function leave(): Promise<void> {
   for (let i = 0; i < 5; i++) await undefined;
 }
 
-Deno.test("ConnectionAppends.append() sends what arrives during a flight in the next one", async () => {
+Deno.test("ConnectionAppends.append() sends batches that arrive during a request in the next request", async () => {
   let end = 0;
   const { appends, flights, settled } = setUp((_, messages) =>
     messages.map((count) => (end += count) - count)
@@ -95,7 +95,7 @@ Deno.test("ConnectionAppends.append() sends what arrives during a flight in the 
   assert.deepEqual(offsets, [0, 3, 2, 4]);
 });
 
-Deno.test("ConnectionAppends.append() sends what a segment refused before anything behind it", async () => {
+Deno.test("ConnectionAppends.append() retries a batch that a segment rejected before any later batch", async () => {
   const replies = [null, [7], null, [8, 9, 10]];
   const { appends, flights, settled } = setUp(() => replies.shift()!);
   const first = appends.append("t", batchOf("a"));
@@ -106,7 +106,7 @@ Deno.test("ConnectionAppends.append() sends what a segment refused before anythi
   assert.deepEqual(offsets, [7, 8, 9, 10]);
 });
 
-Deno.test("ConnectionAppends.append() gives up what waits behind a batch that it gives up", async () => {
+Deno.test("ConnectionAppends.append() fails the batches queued behind a failed batch", async () => {
   let calls = 0;
   const { appends, clock, flights, settled } = setUp(() =>
     ++calls === 1 ? new Error("the connection ended") : [calls]
@@ -114,7 +114,7 @@ Deno.test("ConnectionAppends.append() gives up what waits behind a batch that it
   const sent = [appends.append("t", batchOf("a"))];
   await leave();
   sent.push(appends.append("t", batchOf("b")));
-  // The client has sent this one, too, before it hears that the first one was given up.
+  // The client sent this batch before it learned that the first one had failed.
   const late = new Promise<void>((resolve) => clock.after(40, resolve)).then(() =>
     appends.append("t", batchOf("c"))
   );
@@ -125,7 +125,7 @@ Deno.test("ConnectionAppends.append() gives up what waits behind a batch that it
   assert.deepEqual(await settled([appends.append("t", batchOf("d"))]), [2]);
 });
 
-Deno.test("ConnectionAppends.append() refuses the batch behind one that it has refused a moment ago", async () => {
+Deno.test("ConnectionAppends.append() rejects a batch that follows a recently rejected one", async () => {
   let end = 0;
   const { appends, clock, settled } = setUp((_, messages) => messages.map(() => end++));
   const send = (sequence: number) =>
@@ -135,11 +135,11 @@ Deno.test("ConnectionAppends.append() refuses the batch behind one that it has r
   assert.deepEqual((await send(0)).map(errorCodeOf), ["unavailable"]);
   await clock.runFor(2);
   assert.deepEqual((await send(1)).map(errorCodeOf), ["unavailable"]);
-  // A producer that repeats them at once doesn't keep itself out.
+  // A producer that retries immediately isn't locked out.
   assert.deepEqual([await send(0), await send(1), await send(2)], [[0], [1], [2]]);
 });
 
-Deno.test("ConnectionAppends.append() answers each batch of a flight by itself", async () => {
+Deno.test("ConnectionAppends.append() returns a separate result for each batch of a request", async () => {
   const replies = [[0, 1, new OutOfOrderSequenceError("a gap"), 2]];
   const { appends, settled } = setUp(() => replies.shift()!);
   const [first, second, refused, last] = await settled(
@@ -151,7 +151,7 @@ Deno.test("ConnectionAppends.append() answers each batch of a flight by itself",
   assert.equal(refused.message, "a gap");
 });
 
-Deno.test("ConnectionAppends.append() joins what several connections send in the same turn", async () => {
+Deno.test("ConnectionAppends.append() merges batches from several connections in the same turn", async () => {
   let end = 0;
   const { connect, flights, settled } = setUp((_, messages) =>
     messages.map((count) => (end += count) - count)
@@ -166,7 +166,7 @@ Deno.test("ConnectionAppends.append() joins what several connections send in the
   assert.deepEqual(offsets, [0, 2, 3]);
 });
 
-Deno.test("ConnectionAppends.append() joins little where segments are small", async () => {
+Deno.test("ConnectionAppends.append() limits merging if segments are small", async () => {
   const { appends, flights, settled } = setUp((_, messages) => messages.map(() => 0), {
     "segment.bytes": "1048576",
   });
@@ -174,7 +174,7 @@ Deno.test("ConnectionAppends.append() joins little where segments are small", as
   assert.deepEqual(flights, ["t/1: 1 1", "t/1: 1"]);
 });
 
-Deno.test("ConnectionAppends.append() joins small flights that waited at the same time", async () => {
+Deno.test("ConnectionAppends.append() merges small appends that were queued concurrently", async () => {
   let end = 0;
   const { connect, flights, settled } = setUp((_, messages) =>
     messages.map((count) => (end += count) - count)
@@ -188,7 +188,7 @@ Deno.test("ConnectionAppends.append() joins small flights that waited at the sam
   assert.deepEqual(offsets, [0, 1, 2, 4, 3, 5]);
 });
 
-Deno.test("ConnectionAppends.append() gives up only what its own connection sent behind a batch", async () => {
+Deno.test("ConnectionAppends.append() fails later batches only on the failed batch's connection", async () => {
   let calls = 0;
   const { connect, settled } = setUp((partition) =>
     ++calls === 1 ? new Error("the connection ended") : partition === "t" ? [calls] : [0]
@@ -206,7 +206,7 @@ Deno.test("ConnectionAppends.append() gives up only what its own connection sent
   assert.deepEqual(given.slice(2), [2, 0]);
 });
 
-Deno.test("ConnectionAppends.append() doesn't let others wait for what idempotent producers sent before", async () => {
+Deno.test("ConnectionAppends.append() doesn't block others behind earlier batches of idempotent producers", async () => {
   const { connect, flights, settled } = setUp((_, messages) => messages.map(() => 0));
   const sequenced = producedBatch({ producerId: 7n });
   await settled([connect().append("t", sequenced), connect().append("t", batchOf("b", 2))]);
@@ -222,7 +222,7 @@ const transactional = (messages: number, epoch = 0) =>
     isTransactional: true,
   });
 
-Deno.test("ConnectionAppends.append() sends the batches of a transaction without any others", async () => {
+Deno.test("ConnectionAppends.append() sends a transaction's batches separately from all others", async () => {
   const { appends, connect, flights, settled } = setUp((_, messages) => messages.map(() => 0));
   const answers = await settled([
     appends.append("t", transactional(1), WRITE),
@@ -235,7 +235,7 @@ Deno.test("ConnectionAppends.append() sends the batches of a transaction without
   assert.equal(errorCodeOf(answers[4]), "invalidTransactionState");
 });
 
-Deno.test("ConnectionAppends.append() gives up what waits behind a batch whose join fails", async () => {
+Deno.test("ConnectionAppends.append() fails the batches queued behind a failed transaction verification", async () => {
   const replies = [new TransactionEndingError("no coordinator"), [0]];
   const { appends, settled } = setUp(() => replies.shift()!);
   const first = appends.append("t", transactional(1), WRITE);
@@ -244,18 +244,18 @@ Deno.test("ConnectionAppends.append() gives up what waits behind a batch whose j
   assert.deepEqual(given.map(errorCodeOf), ["transactionEnding", "unavailable"]);
 });
 
-Deno.test("ConnectionAppends.append() refuses a batch that is larger than its topic takes", async () => {
+Deno.test("ConnectionAppends.append() rejects a batch that exceeds the topic's size limit", async () => {
   const { appends, flights, settled } = setUp(() => [5], { "max.message.bytes": "100" });
   const [small, large] = await settled([
     appends.append("t", batchOf("a")),
     appends.append("t", batchOf("a".repeat(100))),
   ]);
   assert.equal(small, 5);
-  assert.match(String(large), /takes batches of 100 bytes/);
+  assert.match(String(large), /max\.message\.bytes of 100/);
   assert.equal(flights.length, 1);
 });
 
-Deno.test("ConnectionAppends.append() refuses messages without a key where the topic is compacted", async () => {
+Deno.test("ConnectionAppends.append() rejects messages without a key on a compacted topic", async () => {
   const { appends, flights, settled } = setUp(() => [5], { "cleanup.policy": "compact" });
   const [refused] = await settled([appends.append("t", batchOf("a", 3))]);
   assert.ok(refused instanceof RecordBatchError);
@@ -264,7 +264,7 @@ Deno.test("ConnectionAppends.append() refuses messages without a key where the t
   assert.equal(flights.length, 0);
 });
 
-Deno.test("ConnectionAppends.postpone() refuses what the client has sent before it heard of a refusal", async () => {
+Deno.test("ConnectionAppends.postpone() rejects batches that the client sent before it received a rejection", async () => {
   const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0));
   const before = appends.append("t", batchOf("a"));
   const onResponded = appends.postpone("t");
@@ -272,7 +272,7 @@ Deno.test("ConnectionAppends.postpone() refuses what the client has sent before 
     const [answer] = await settled([appends.append(partition, batchOf("b"))]);
     return answer === 0 ? "ok" : errorCodeOf(answer);
   };
-  await clock.runFor(5000); // the answer waits for other partitions
+  await clock.runFor(5000); // the response waits for other partitions
   assert.deepEqual([await before, await send(), await send("u")], [0, "unavailable", "ok"]);
   onResponded();
   assert.equal(await send(), "unavailable");
@@ -280,7 +280,7 @@ Deno.test("ConnectionAppends.postpone() refuses what the client has sent before 
   assert.equal(await send(), "ok");
 });
 
-/** A short batch whose only message has a key, and is long. */
+/** A small batch that decompresses to one large message with a key. */
 function packedBatch(): Uint8Array {
   const plain = encodeBatch([{
     offset: 0,
@@ -296,7 +296,7 @@ function packedBatch(): Uint8Array {
   return batch;
 }
 
-Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has no time to unpack", async () => {
+Deno.test("ConnectionAppends.append() lets no batch overtake one whose decompression is throttled", async () => {
   const { appends, clock, connect, flights, settled } = setUp(
     (_, messages) => messages.map(() => 0),
     {
@@ -305,7 +305,7 @@ Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has 
   );
   const message = { offset: 0, timestampMs: 0, key: new Uint8Array(1), value: null, headers: [] };
   const later = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
-  // Somebody else uses the node's share up.
+  // Another client exhausts the node's decompression budget.
   const others = connect().append("u", packedBatch());
   const first = appends.append("t", packedBatch());
   const [, refused, behind, elsewhere] = await settled([
@@ -314,8 +314,8 @@ Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has 
     appends.append("t", later),
     appends.append("u", later),
   ]);
-  assert.equal((refused as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients send it again
-  assert.equal(errorCodeOf(behind), "unavailable"); // and this one after it
+  assert.equal((refused as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients retry it
+  assert.equal(errorCodeOf(behind), "unavailable"); // and then retry this one
   assert.equal(elsewhere, 0);
   assert.ok(flights.every((flight) => flight.startsWith("u/")));
   await clock.settle(sleep(clock, 80), { maxMs: 100 });
@@ -323,7 +323,7 @@ Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has 
   assert.deepEqual(await settled([appends.append("t", later)]), [0]);
 });
 
-Deno.test("ConnectionAppends.append() unpacks only so many bytes before others have their turn", async () => {
+Deno.test("ConnectionAppends.append() limits the bytes that it decompresses per event loop turn", async () => {
   const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0), {
     "cleanup.policy": "compact",
   });
@@ -332,12 +332,12 @@ Deno.test("ConnectionAppends.append() unpacks only so many bytes before others h
   for (let turn = 0; turn < 2; turn++) {
     const [first, second] = await append();
     assert.equal(first, 0);
-    assert.equal((second as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients send it again
+    assert.equal((second as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients retry it
     await clock.settle(sleep(clock, 50), { maxMs: 100 });
   }
 });
 
-Deno.test("ConnectionAppends.append() refuses times that can't be right, as the topic's settings say", async () => {
+Deno.test("ConnectionAppends.append() rejects timestamps outside the topic's configured range", async () => {
   const hourMs = 3_600_000;
   const codesWith = async (settings: Record<string, string>, timesMs: number[]) => {
     const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0), settings);

@@ -22,17 +22,17 @@ import type { Routes } from "../routing/routes.ts";
 const CONNECTIONS = 3;
 const BATCHES = 30;
 
-/** One batch. Its number of messages is its name: batch `n` of connection `c` has `n * CONNECTIONS + c`. */
+/** A batch that is identified by its message count: batch `n` of connection `c` has `n * CONNECTIONS + c`. */
 interface Sent {
   readonly name: number;
   readonly sentMs: number;
   respondedMs: number;
-  answer: unknown;
+  result: unknown;
 }
 
-/** A leader that takes all of the batches or none, and whose answers may be lost. */
+/** A leader that appends all batches or none, and whose responses may be lost. */
 class Leader {
-  /** The names of what it has appended. */
+  /** The ids of the appended batches. */
   readonly log: number[] = [];
   readonly #random: SeededRandom;
   readonly #clock: SimClock;
@@ -87,9 +87,9 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
       const name = n * CONNECTIONS + c;
       const batch = producedBatch({ values: Array.from({ length: name }, () => "") });
       const sentMs = clock.nowMs();
-      const note = (answer: unknown) => ({ name, sentMs, respondedMs: clock.nowMs(), answer });
+      const note = (result: unknown) => ({ name, sentMs, respondedMs: clock.nowMs(), result });
       answered.push(appends.append("t", batch).then(note, note));
-      batch.fill(0); // the buffer of the session's next read
+      batch.fill(0); // the session reuses the buffer for its next read
       if (random.chance(0.5)) await sleep(clock, random.between(0, 10));
     }
     return await Promise.all(answered);
@@ -98,17 +98,17 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
   return { sent: await clock.settle(Promise.all(all)), log: leader.log };
 }
 
-Deno.test("ConnectionAppends keeps the order of each connection, whatever becomes of joined batches", async () => {
+Deno.test("ConnectionAppends preserves each connection's order, for any outcome of merged batches", async () => {
   for (let seed = 0; seed < 40; seed++) {
     const { log, sent } = await run(seed);
     for (const own of sent) {
       const names = new Set(own.map(({ name }) => name));
       const appended = log.filter((name) => names.has(name));
       assert.deepEqual(appended, appended.toSorted((a, b) => a - b), `seed ${seed}`);
-      for (const { answer, respondedMs, name } of own) {
-        if (typeof answer === "number") assert.equal(log[answer], name, `seed ${seed}`);
+      for (const { result, respondedMs, name } of own) {
+        if (typeof result === "number") assert.equal(log[result], name, `seed ${seed}`);
         if (log.includes(name)) continue;
-        // ⛔ The client sends it again. What it had sent behind it by then must not come before that.
+        // ⛔ The client retries this batch. Later batches that it had already sent must not overtake the retry.
         const behind = own.find((one) =>
           one.name > name && one.sentMs < respondedMs && log.includes(one.name)
         );
@@ -118,17 +118,17 @@ Deno.test("ConnectionAppends keeps the order of each connection, whatever become
   }
 });
 
-/** This node's own open segment. Its appends end when the test says so. */
+/** A local open segment. The test controls when its appends complete. */
 class OwnSegment {
   readonly number: number;
   readonly count = null;
-  /** Appends that came without a promise. */
+  /** Appends that used the callback interface. */
   direct = 0;
   hasPutLimit = false;
   readonly writer = {
     hasLease: true,
     log: { endOffset: 0 },
-    takenBack: 0,
+    rollbacks: 0,
     applyPutLimit: () => void (this.hasPutLimit = true),
   };
   /** The waiters of those appends. */
@@ -153,8 +153,8 @@ class OwnSegment {
       if (this.isClosed) return false;
       this.direct++;
       this.callers.push(caller);
-      this.batches.append(records).then((answers) => {
-        caller.answers = answers;
+      this.batches.append(records).then((results) => {
+        caller.results = results;
         caller.resolve(0);
       }, (error) => caller.reject(error));
       return true;
@@ -162,7 +162,7 @@ class OwnSegment {
   };
 }
 
-/** A node that leads all partitions. Appends of any length are sent early. */
+/** A node that leads all partitions. Appends of any size are pipelined. */
 function ownLeader() {
   const clock = new SimClock(), segments = [new OwnSegment(1)];
   const partitions: Record<string, object> = {};
@@ -200,22 +200,22 @@ function ownLeader() {
   return { appends, clock, put, segments, told };
 }
 
-/** A connection that has sent the batches 1 to 3, one after the other, to the leader. */
+/** A connection that has sent batches 1 to 3 to the leader, in order. */
 async function withThreeEarly() {
   const { appends, clock, segments } = ownLeader();
-  const answers: unknown[] = [];
+  const results: unknown[] = [];
   const send = async (name: number) => {
     const batch = producedBatch({ values: Array.from({ length: name }, () => "") });
-    appends.append("t", batch).catch(errorCodeOf).then((answer) => answers.push(answer));
+    appends.append("t", batch).catch(errorCodeOf).then((result) => results.push(result));
     await clock.runFor(1);
   };
   for (const name of [1, 2, 3]) await send(name);
   assert.deepEqual(segments[0]!.appends.map(({ names }) => names), [[1], [2], [3]]);
-  return { answers, clock, segments, send };
+  return { results, clock, segments, send };
 }
 
-Deno.test("ConnectionAppends sends early groups again in their order if their segment refuses them", async () => {
-  const { answers, clock, segments, send } = await withThreeEarly();
+Deno.test("ConnectionAppends retries pipelined appends in order if their segment rejects them", async () => {
+  const { results, clock, segments, send } = await withThreeEarly();
   const [old] = segments, next = new OwnSegment(2);
   old!.isClosed = true;
   segments.push(next);
@@ -227,20 +227,20 @@ Deno.test("ConnectionAppends sends early groups again in their order if their se
     next.appends[index]!.resolve([10 * index]);
   }
   await clock.runFor(1);
-  assert.deepEqual(answers, [0, 10, 20, 30]);
-  // Second attempts go where there is a time limit. Otherwise segment after segment could refuse them.
+  assert.deepEqual(results, [0, 10, 20, 30]);
+  // Retries use the path with a timeout. Otherwise successive segments could reject them indefinitely.
   assert.deepEqual([old!.direct, next.direct], [3, 1]);
 });
 
-Deno.test("ConnectionAppends doesn't say that an early group is stored, or isn't, behind an unknown outcome", async () => {
-  const { answers, clock, segments: [segment] } = await withThreeEarly();
+Deno.test("ConnectionAppends reports an unknown outcome for appends pipelined behind an unknown outcome", async () => {
+  const { results, clock, segments: [segment] } = await withThreeEarly();
   const [first, second] = segment!.appends, error = new OutcomeUnknownError("too few confirmed it");
   second!.resolve([1]);
   await clock.runFor(1);
-  assert.deepEqual(answers, []);
+  assert.deepEqual(results, []);
   first!.reject(error);
   await clock.runFor(1);
-  assert.deepEqual(answers, Array(3).fill(errorCodeOf(error)));
+  assert.deepEqual(results, Array(3).fill(errorCodeOf(error)));
 });
 
 Deno.test("ConnectionAppends appends nothing to a segment that metadata has replaced", async () => {
@@ -264,7 +264,7 @@ Deno.test("PutProducer.put() shares an append with Produce, and gets the offset 
   assert.deepEqual([await produced, told], [0, [3, 7]]);
 });
 
-Deno.test("PutProducer.put() keeps long values in one append, which the next segment gets whole", async () => {
+Deno.test("PutProducer.put() keeps large values in one append, which is retried atomically on the next segment", async () => {
   const { appends, clock, put, segments, told } = ownLeader();
   const [old] = segments, next = new OwnSegment(2);
   void appends.append("u", producedBatch({}));
@@ -272,7 +272,7 @@ Deno.test("PutProducer.put() keeps long values in one append, which the next seg
   assert.equal(old!.hasPutLimit, false);
   put("t", 400_000, 400_000, 1);
   await clock.runFor(1);
-  put("v", 5, 5); // the encoder's buffer is used again
+  put("v", 5, 5); // reuses the encoder's buffer
   await clock.runFor(1);
   segments.push(next);
   old!.appends[1]!.reject(new SegmentClosedError("sealed"));
@@ -283,13 +283,13 @@ Deno.test("PutProducer.put() keeps long values in one append, which the next seg
   assert.deepEqual([told, old!.hasPutLimit, next.hasPutLimit], [[7], true, true]);
 });
 
-Deno.test("PendingAppend passes on the first outcome from its segment, later, and no other", async () => {
+Deno.test("PendingAppend forwards only the first outcome from its segment, asynchronously", async () => {
   const { clock, put, segments: [segment], told } = ownLeader();
   put("t", 1);
   put("u", 1);
   await clock.runFor(1);
   const [first, second] = segment!.callers, full = new DiskFullError("full");
-  first!.answers = second!.answers = [5];
+  first!.results = second!.results = [5];
   first!.reject(full);
   first!.resolve(0);
   second!.resolve(0);

@@ -11,15 +11,17 @@ import {
   errorCodeOf,
   type TransactionalWrite,
   TransactionEndingError,
+  UnavailableError,
   wireMessage,
 } from "../../common/mod.ts";
+import { isCompacted } from "../../metadata/mod.ts";
 import type { BatchResult, VerifyTransaction } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import { type AppendRequest, appendRequest, batchResult } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";
 
 /** Coordinator errors that are passed on to the producer. All others become retriable errors. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set([
+const PRODUCER_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "forbidden",
   "invalidTransactionState",
   "producerFenced",
@@ -56,6 +58,13 @@ export function sendToLeader(
   { batch, hasPuts, partition, write }: Omit<AppendRequest, "segment">,
 ): Promise<readonly BatchResult[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
+    // `PUT` values have no keys, and the topic may have become compacted since `PutProducer` checked it. The error is
+    // retriable, because the append may also contain keyed batches from Kafka producers.
+    const topic = hasPuts ? routes.partitionNow(partition)?.topic : undefined;
+    if (topic !== undefined && isCompacted(topic)) {
+      const text = `${partition} is now compacted and requires message keys: nothing was appended`;
+      return Promise.reject(new UnavailableError(text));
+    }
     const request = { partition, segment, hasPuts, write, batch };
     if (leader === routes.nodeId) return appendAsLeader(routes, request);
     return APPEND_RPC.append.call(routes.peers, leader, request, { timeoutMs });
@@ -90,7 +99,7 @@ function joinFor(
   return ({ producerEpoch, producerId }) =>
     routes.joinTransaction({ ...write, partition, topicEpoch, producerId, producerEpoch }).catch(
       (error) => {
-        if (REFUSALS.has(errorCodeOf(error))) throw error;
+        if (PRODUCER_ERRORS.has(errorCodeOf(error))) throw error;
         throw new TransactionEndingError(
           `the transaction coordinator is unavailable: ${wireMessage(error)}`,
         );

@@ -16,7 +16,7 @@ import { Routes, type RoutesParts } from "../routing/routes.ts";
 
 const REQUEST = { partition: "t", batch: batchOf(new Uint8Array(1)), write: null, hasPuts: false };
 
-/** Node 1 routes to the only replica of `t`. `append` is called for each attempt, here or there. */
+/** Node 1 routes to the only replica of `t`. `append` is called for each attempt, local or remote. */
 function routesTo(leader: number, clock: SimClock, append: () => Promise<never>): Routes {
   const segment = { number: 1, baseOffset: 0, leader, replicas: [leader], count: null };
   return new Routes(fake<RoutesParts>({
@@ -35,20 +35,34 @@ function routesTo(leader: number, clock: SimClock, append: () => Promise<never>)
   }));
 }
 
-Deno.test("sendToLeader() waits once for a silent disk of this node, and not again", async () => {
+Deno.test("sendToLeader() waits only once for a stalled local disk", async () => {
   const clock = new SimClock();
   const routes = routesTo(1, clock, async () => {
     await sleep(clock, 10_000);
-    throw new NotLeaderError("this node's disk wrote nothing");
+    throw new NotLeaderError("the local disk has stalled");
   });
   await clock.settle(assert.rejects(sendToLeader(routes, REQUEST), UnavailableError));
   assert.ok(clock.nowMs() < 11_000, `${clock.nowMs()} ms`);
 });
 
-Deno.test("sendToLeader() retries only if the other node has certainly done nothing", async () => {
+Deno.test("sendToLeader() retries only if the request is known to have had no effect", async () => {
   const clock = new SimClock();
   const errors = [new OverloadedError("busy"), new ConnectionLostError("lost"), new Error("again")];
   const routes = routesTo(2, clock, () => Promise.reject(errors.shift()));
   await clock.settle(assert.rejects(sendToLeader(routes, REQUEST), OutcomeUnknownError));
   assert.equal(errors.length, 1);
+});
+
+Deno.test("sendToLeader() doesn't retry PUT values after the topic has become compacted", async () => {
+  for (const hasPuts of [true, false]) {
+    const clock = new SimClock();
+    let attempts = 0;
+    const routes = routesTo(2, clock, () => {
+      Object.assign(routes.partitionNow("t")!.topic.settings, { "cleanup.policy": "compact" });
+      return Promise.reject(attempts++ === 0 ? new OverloadedError("busy") : new Error("retried"));
+    });
+    const sent = sendToLeader(routes, { ...REQUEST, hasPuts });
+    await clock.settle(assert.rejects(sent, hasPuts ? /^UnavailableError.*compacted/ : /retried/));
+    assert.equal(attempts, hasPuts ? 1 : 2);
+  }
 });

@@ -6,8 +6,8 @@
  * 3. `Accumulator.join` collects the partition's batches from one event loop turn in a `PendingAppend`.
  * 4. `PendingAppend.send` passes them to `BatchAppender` if this node is the leader. Otherwise `sendToLeader`
  *    (`forward.ts`) forwards them, and retries across failovers.
- * 5. On the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendWhole` passes the records to the log and
- *    the followers, and reports the commit to `PendingAppend.resolve`. Both classes are in `replication/leader/`.
+ * 5. On the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendAtomically` passes the records to the log
+ *    and the followers, and reports the commit to `PendingAppend.resolve`. Both classes are in `replication/leader/`.
  *
  * `PutProducer` encodes `PUT` values as record batches, which enter at step 3.
  *

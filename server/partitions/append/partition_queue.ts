@@ -24,8 +24,8 @@ import type {
 } from "./pending_append.ts";
 
 /**
- * Time for which batches are rejected after a failure, in milliseconds. It covers batches that the client sent before it
- * received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
+ * Time for which batches are rejected after a failure, in milliseconds. It covers batches that the client sent before
+ * it received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
 /** Maximum number of early appends in a queue. ⛔ Each completes the next recursively, so this bounds the stack. */
@@ -85,7 +85,7 @@ export class PartitionQueue implements AppendListener {
 
   /** Called when the in-flight append completes. Promotes the next append to the head. */
   onAppendDone(error?: unknown): void {
-    if (error !== undefined) this.#failBehind(error);
+    if (error !== undefined) this.#failQueued(error);
     this.#inFlight = null;
     const next = this.#behind.shift();
     if (next === undefined) return this.#maybeRemove();
@@ -94,7 +94,7 @@ export class PartitionQueue implements AppendListener {
     next.becomeHead();
   }
 
-  #failBehind(error: unknown): void {
+  #failQueued(error: unknown): void {
     this.postpone()();
     const behind = new UnavailableError(
       `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
@@ -126,11 +126,11 @@ export class PartitionQueue implements AppendListener {
     if (this.#postponed === 0 && next === null) return;
     const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
     const keyOf = (sequence: number) => `${producerId} ${producerEpoch} ${sequence % SEQUENCES}`;
-    if (this.#postponed === 0 && next?.key !== keyOf(baseSequence)) return this.#forgetNext();
+    if (this.#postponed === 0 && next?.key !== keyOf(baseSequence)) return this.#clearNext();
     if (producerId >= 0n) {
       next?.timer.cancel();
       const timer = this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
-        this.#forgetNext();
+        this.#clearNext();
         this.#maybeRemove();
       });
       this.#nextRejected = { key: keyOf(baseSequence + recordCount), timer };
@@ -140,7 +140,7 @@ export class PartitionQueue implements AppendListener {
     );
   }
 
-  #forgetNext(): void {
+  #clearNext(): void {
     this.#nextRejected?.timer.cancel();
     this.#nextRejected = null;
   }

@@ -71,7 +71,7 @@ export class PendingAppend implements BatchesWaiter {
   /** Whether any batch is from an idempotent producer. */
   isSequenced = false;
   /** The result of each batch, set by the local segment. ⛔ Valid only after {@link resolve}. */
-  answers: readonly BatchResult[] = NO_ITEMS;
+  results: readonly BatchResult[] = NO_ITEMS;
   #state: AppendState = "accumulating";
   /** See `AppendRequest.hasPuts`. */
   #hasPuts = false;
@@ -83,7 +83,7 @@ export class PendingAppend implements BatchesWaiter {
   #listeners: readonly AppendListener[] = NO_ITEMS;
   /** The local segment whose log contains the append. The next field is its writer's rollback count at that time. */
   #loggedIn: OpenSegment | null = null;
-  #takenBack = 0;
+  #rollbacks = 0;
   /** The error from the local segment, or `null`. */
   #error: unknown = null;
 
@@ -157,7 +157,7 @@ export class PendingAppend implements BatchesWaiter {
     const led = previous.#loggedIn;
     if (led === null || this.producer !== null) return;
     if (this.lengthBytes <= this.#context.earlyBytes) return;
-    this.#maybeAppendTo(led, "early", previous.#takenBack);
+    this.#maybeAppendTo(led, "early", previous.#rollbacks);
   }
 
   /** Promotes an early append. It completes synchronously if possible, so one commit needs one socket write. */
@@ -176,14 +176,14 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /** Returns false, without side effects, if the segment can't accept the append immediately. */
-  #maybeAppendTo(led: OpenSegment, state: "local" | "early", takenBack?: number): boolean {
+  #maybeAppendTo(led: OpenSegment, state: "local" | "early", rollbacks?: number): boolean {
     const endBefore = led.writer.log.endOffset;
     if (this.#hasPuts) led.writer.applyPutLimit();
     this.#state = state; // set first, because the segment may reject it synchronously
-    const isTaken = led.batches.maybeAppendFor(this, this.#records, takenBack);
-    if (isTaken) this.#noteLogged(led, endBefore);
+    const isAccepted = led.batches.maybeAppendFor(this, this.#records, rollbacks);
+    if (isAccepted) this.#recordAppended(led, endBefore);
     else this.#state = "accumulating";
-    return isTaken;
+    return isAccepted;
   }
 
   /** ⛔ All retries must go through here, because only routing enforces one deadline across attempts. */
@@ -195,13 +195,13 @@ export class PendingAppend implements BatchesWaiter {
     this.#state = "routed";
     const write = producer?.write ?? null;
     sendToLeader(routes, { partition, batch: this.#records, write, hasPuts: this.#hasPuts })
-      .then((answers) => this.#succeed(answers), (error) => this.fail(error));
-    this.#noteLogged(led, endBefore);
+      .then((results) => this.#succeed(results), (error) => this.fail(error));
+    this.#recordAppended(led, endBefore);
   }
 
-  #noteLogged(led: OpenSegment | undefined, endBefore: number): void {
+  #recordAppended(led: OpenSegment | undefined, endBefore: number): void {
     this.#loggedIn = led !== undefined && led.writer.log.endOffset > endBefore ? led : null;
-    this.#takenBack = this.#loggedIn?.writer.takenBack ?? 0;
+    this.#rollbacks = this.#loggedIn?.writer.rollbacks ?? 0;
   }
 
   /** Called by the local segment when the append is committed. */
@@ -224,20 +224,20 @@ export class PendingAppend implements BatchesWaiter {
 
   /** Handles the outcome from the local segment. */
   complete(): void {
-    if (this.#error === null) this.#succeed(this.answers);
+    if (this.#error === null) this.#succeed(this.results);
     else if (isNotLeading(this.#error)) this.#route();
     else this.fail(this.#error);
   }
 
-  #succeed(answers: readonly BatchResult[]): void {
+  #succeed(results: readonly BatchResult[]): void {
     this.#becomeDone();
     for (let index = 0; index < this.#waiters.length; index++) {
       const waiter = this.#waiters[index]!;
-      const answer = answers[index] ??
+      const result = results[index] ??
         new OutcomeUnknownError("the leader's response has no result for this batch");
-      if (typeof answer === "number") waiter.resolve(answer);
-      else if ("appendMs" in answer) waiter.resolve(answer.offset, answer.appendMs);
-      else waiter.reject(answer);
+      if (typeof result === "number") waiter.resolve(result);
+      else if ("appendMs" in result) waiter.resolve(result.offset, result.appendMs);
+      else waiter.reject(result);
     }
     for (const listener of this.#listeners) listener.onAppendDone();
   }

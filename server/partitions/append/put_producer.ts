@@ -1,10 +1,10 @@
 /**
- * Encodes `PUT` values as record batches, like a Kafka producer, and adds them to the accumulator. Values for a partition
- * from the same event loop turn share batches, because a batch per value would add 77 bytes to each message. The
- * timestamp is the cluster time, so a node with a slow clock doesn't backdate messages.
+ * Encodes `PUT` values as record batches, like a Kafka producer, and adds them to the accumulator. Values for a
+ * partition from the same event loop turn share batches, because a batch per value would add 77 bytes to each message.
+ * The timestamp is the cluster time, so a node with a slow clock doesn't backdate messages.
  *
- * No `PartitionQueue` is needed. A text session reads no further requests until it has all responses, and its values for
- * a partition form one append.
+ * No `PartitionQueue` is needed. A text session reads no further requests until it has all responses, and its values
+ * for a partition form one append.
  *
  * @module
  */

@@ -1,9 +1,9 @@
 /**
  * Reads a local log, and prefetches for lagging consumers.
  *
- * A lagging consumer has one request in flight and waits for it. With the Java client, the disk read took a third of the
- * round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the page cache. Only
- * committed messages are prefetched, so concurrent appends to an open segment are harmless.
+ * A lagging consumer has one request in flight and waits for it. With the Java client, the disk read took a third of
+ * the round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the page cache.
+ * Only committed messages are prefetched, so concurrent appends to an open segment are harmless.
  *
  * @module
  */
@@ -35,53 +35,58 @@ export interface DiskRead extends RequestedMessages {
 }
 
 /** Reads messages. The result is empty if the first isn't written yet. The caller must release the bytes. */
-export async function readFromDisk(memory: ReadMemory, wanted: DiskRead): Promise<LocatedMessages> {
-  if (wanted.maxBytes < PREFETCH_BYTES_MIN) return await readIntoBuffer(memory.buffers, wanted);
-  const entries = await takePrefetched(memory, wanted) ??
-    await readIntoBuffer(memory.buffers, wanted);
+export async function readFromDisk(
+  memory: ReadMemory,
+  requested: DiskRead,
+): Promise<LocatedMessages> {
+  if (requested.maxBytes < PREFETCH_BYTES_MIN) {
+    return await readIntoBuffer(memory.buffers, requested);
+  }
+  const entries = await takePrefetched(memory, requested) ??
+    await readIntoBuffer(memory.buffers, requested);
   const { release } = entries, offset = entries.firstOffset + entries.count;
-  const count = wanted.offset + wanted.count - offset;
+  const count = requested.offset + requested.count - offset;
   if (count <= 0 || release === undefined) return entries;
   return {
     ...entries,
     // Prefetch only on release, so that it doesn't delay the pending response.
     release: () => {
       release();
-      maybePrefetch(memory, { ...wanted, offset, count });
+      maybePrefetch(memory, { ...requested, offset, count });
     },
   };
 }
 
-function maybePrefetch({ buffers, cache }: ReadMemory, wanted: DiskRead): void {
+function maybePrefetch({ buffers, cache }: ReadMemory, requested: DiskRead): void {
   if (cache.count(DISK_RANGES) >= PREFETCHES_MAX) return;
   cache.load(DISK_RANGES, {
-    key: wanted.log,
-    start: wanted.offset,
-    end: wanted.offset + 1,
+    key: requested.log,
+    start: requested.offset,
+    end: requested.offset + 1,
     expectedBytes: BUFFER_BYTES,
     priority: "prefetch",
-    load: () => readIntoBuffer(buffers, wanted),
+    load: () => readIntoBuffer(buffers, requested),
   });
 }
 
 /** Returns `null` if there is no prefetch or it failed. The caller then repeats the read and gets any error itself. */
 async function takePrefetched(
   { cache }: ReadMemory,
-  wanted: DiskRead,
+  requested: DiskRead,
 ): Promise<LocatedMessages | null> {
-  const range = cache.find(DISK_RANGES, wanted.log, wanted.offset);
+  const range = cache.find(DISK_RANGES, requested.log, requested.offset);
   if (range === null) return null;
   cache.take(range);
   await range.arrival;
   const entries = range.value;
   // ⛔ Trim the result. It may have been prefetched for a `read_uncommitted` consumer with a higher end offset.
-  if (entries?.count) return { ...entries, ...sliceMessages(entries, wanted) };
+  if (entries?.count) return { ...entries, ...sliceMessages(entries, requested) };
   entries?.release?.();
   return null;
 }
 
-async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<LocatedMessages> {
-  const { count, log, maxBytes, offset } = wanted;
+async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promise<LocatedMessages> {
+  const { count, log, maxBytes, offset } = requested;
   const turn = buffers.begin(count);
   if (turn !== undefined) await turn;
   try {
@@ -91,18 +96,18 @@ async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<L
     let found: LocatedMessages = read.messages;
     if (window === undefined) return found;
     const isInWindow = found.bytes.buffer === window.buffer;
-    if (isInWindow && read.isCutShort) found = await extendRead(found, wanted, window);
+    if (isInWindow && read.isCutShort) found = await extendRead(found, requested, window);
     // The frame header precedes the records in the window, and can be overwritten.
     const headroomBefore = isInWindow ? found.bytes.byteOffset : 0;
-    return { ...found, headroomBefore, release: () => buffers.give(window) };
+    return { ...found, headroomBefore, release: () => buffers.release(window) };
   } finally {
     buffers.end(count);
   }
 }
 
 /**
- * Extends a short result with one more read into the same window. The fixed cost of a fetch request equals that of about
- * 300 KB of data, so fuller responses are worth the extra read.
+ * Extends a short result with one more read into the same window. The fixed cost of a fetch request equals that of
+ * about 300 KB of data, so fuller responses are worth the extra read.
  */
 async function extendRead(
   found: LocatedMessages,
@@ -111,15 +116,15 @@ async function extendRead(
 ): Promise<LocatedMessages> {
   const { bytes: { byteOffset, length }, firstOffset } = found;
   const from = firstOffset + found.count, end = offset + count;
-  const room = window.subarray(byteOffset + length);
-  const leftBytes = Math.min(maxBytes - length, room.length);
+  const freeWindow = window.subarray(byteOffset + length);
+  const leftBytes = Math.min(maxBytes - length, freeWindow.length);
   if (from >= end || leftBytes < EXTENSION_BYTES_MIN) return found;
   // Ignore errors here. The consumer gets them when it fetches these offsets.
-  const limits = { maxBytes: leftBytes, window: room };
+  const limits = { maxBytes: leftBytes, window: freeWindow };
   const read = await readMessagesBefore(log, { offset: from, end, limits }).catch(() => null);
   const more = read && read.messages;
   if (more === null || more.bytes.length > leftBytes || from + more.count > end) return found;
-  room.set(more.bytes);
+  freeWindow.set(more.bytes);
   const bytes = window.subarray(byteOffset, byteOffset + length + more.bytes.length);
   return { bytes, count: found.count + more.count, firstOffset };
 }

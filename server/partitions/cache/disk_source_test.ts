@@ -11,7 +11,7 @@ import { readFromDisk } from "./disk_source.ts";
 
 const MAX_BYTES = 512 * 1024;
 
-/** A log of which each read brings two records with five messages each. */
+/** A log that returns two records of five messages for each read. */
 function newScene() {
   const clock = new SimClock(), memory = newReadMemory(clock);
   const reads: number[] = [], failing = new Set<number>();
@@ -40,7 +40,7 @@ function newScene() {
   return { clock, failing, read, reads };
 }
 
-Deno.test("readFromDisk() reads on for a consumer that is behind, up to what is committed", async () => {
+Deno.test("readFromDisk() prefetches for a lagging consumer, up to the high watermark", async () => {
   const { read, reads } = newScene();
   await read(0, { count: 30 });
   assert.deepEqual(reads, [0, 10]);
@@ -50,7 +50,7 @@ Deno.test("readFromDisk() reads on for a consumer that is behind, up to what is 
   assert.deepEqual(reads, [0, 10, 20, 100]);
 });
 
-Deno.test("readFromDisk() reads again if a prefetch has failed, and cuts one that passes the bound", async () => {
+Deno.test("readFromDisk() rereads after a failed prefetch, and truncates a prefetch that exceeds the bound", async () => {
   const { failing, read, reads } = newScene();
   failing.add(10);
   await read(0);
@@ -59,7 +59,7 @@ Deno.test("readFromDisk() reads again if a prefetch has failed, and cuts one tha
   assert.deepEqual(reads, [0, 10, 10, 20]);
 });
 
-Deno.test("readFromDisk() reads ahead for few consumers, and forgets those that don't come", async () => {
+Deno.test("readFromDisk() prefetches for a limited number of consumers, and expires unused prefetches", async () => {
   const { clock, read, reads } = newScene();
   for (let consumer = 0; consumer < 20; consumer++) await read(100 * consumer);
   assert.equal(reads.length, 20 + 8);
@@ -68,7 +68,7 @@ Deno.test("readFromDisk() reads ahead for few consumers, and forgets those that 
   assert.deepEqual(reads.slice(-2), [5000, 5010]);
 });
 
-Deno.test("readFromDisk() returns whole records without control records, from any offset on", async () => {
+Deno.test("readFromDisk() returns complete records without control records, from any offset", async () => {
   const kinds = ["entry", "control", "blank", "batch"] as const;
   const anyRecord = fc.record({
     kind: fc.constantFrom(...kinds),
@@ -89,7 +89,7 @@ Deno.test("readFromDisk() returns whole records without control records, from an
     fc.asyncProperty(runs, async ([appends, reads]) => {
       const store = await open(newDrive());
       const log = store.create("t");
-      /** Records with messages, with the offset of the first one. */
+      /** Records with messages, and the offset of each record's first message. */
       const expected: { bytes: Uint8Array; first: number; end: number }[] = [];
       let serial = 0;
       for (const records of appends) {
@@ -126,11 +126,11 @@ Deno.test("readFromDisk() returns whole records without control records, from an
   );
 });
 
-Deno.test("readFromDisk() goes on in the next extent, within its limits and unless that fails", async () => {
+Deno.test("readFromDisk() continues in the next extent within its limits, unless that read fails", async () => {
   const KIB = 1024, sizes = { extentBytesMin: 256 * KIB, extentBytesMax: 256 * KIB };
   const store = await open(newDrive(), { limits: { ...sizes, extentWriteBytesMin: 0 } });
   const log = store.create("t"), memory = newReadMemory();
-  // The extents have 2, 2, 1 and 1 of them.
+  // The extents have 2, 2, 1 and 1 records.
   const records = [100, 100, 100, 100, 200, 400].map((kib, index) => {
     const builder = new RecordBatchBuilder();
     builder.addBatch(new Uint8Array(kib * KIB).fill(index + 1), { messages: 2, timestampMs: 1 });

@@ -28,7 +28,10 @@ export interface PeerSegment {
   /** Number of messages in the segment. */
   readonly count: number;
   /** Reads messages from one of the replicas. A large response is received into `memory`. */
-  readonly call: (wanted: RequestedMessages, memory?: ResponseMemory) => Promise<LocatedMessages>;
+  readonly call: (
+    requested: RequestedMessages,
+    memory?: ResponseMemory,
+  ) => Promise<LocatedMessages>;
 }
 
 interface PeerRange {
@@ -52,23 +55,26 @@ const PEER_RANGES: RangeKind<PeerRange> = {
 export async function readFromPeer(
   memory: ReadMemory,
   segment: PeerSegment,
-  wanted: RequestedMessages,
+  requested: RequestedMessages,
 ): Promise<LocatedMessages> {
   const { buffers, cache } = memory;
-  const range = findOrLoad(memory, segment, { wanted, priority: "blocking" });
-  if (range === null) return await segment.call(wanted);
+  const range = findOrLoad(memory, segment, { requested, priority: "blocking" });
+  if (range === null) return await segment.call(requested);
   range.pins++;
   try {
     await range.arrival;
     const { end, error, value } = range;
     if (value === null) throw error;
-    const from = value.rest.firstOffset <= wanted.offset ? value.rest : value.entries;
-    const found = sliceMessages(from, wanted), next = found.firstOffset + found.count;
+    const from = value.rest.firstOffset <= requested.offset ? value.rest : value.entries;
+    const found = sliceMessages(from, requested), next = found.firstOffset + found.count;
     const nextAt = found.bytes.byteOffset - from.bytes.byteOffset + found.bytes.length;
     value.rest = { bytes: from.bytes.subarray(nextAt), firstOffset: next, count: end - next };
     cache.touch(range, { isConsumed: next === end });
     if (value.isSequential && end < segment.count) {
-      findOrLoad(memory, segment, { wanted: { ...wanted, offset: end }, priority: "prefetch" });
+      findOrLoad(memory, segment, {
+        requested: { ...requested, offset: end },
+        priority: "prefetch",
+      });
     }
     return { ...found, ...buffers.copyOf(found.bytes) };
   } finally {
@@ -82,15 +88,15 @@ export async function readFromPeer(
 function findOrLoad(
   { buffers, cache }: ReadMemory,
   { call, count, logName }: PeerSegment,
-  { priority, wanted }: { wanted: RequestedMessages; priority: Priority },
+  { priority, requested }: { requested: RequestedMessages; priority: Priority },
 ): CachedRange<PeerRange> | null {
-  const { offset } = wanted, cached = cache.find(PEER_RANGES, logName, offset);
+  const { offset } = requested, cached = cache.find(PEER_RANGES, logName, offset);
   if (cached !== null) return cached;
   const beforeBytes = cache.find(PEER_RANGES, logName, offset - 1)?.value?.entries.bytes.length ??
     0;
   const isSequential = beforeBytes > 0;
-  const maxBytes = Math.min(Math.max(wanted.maxBytes, GROWTH * beforeBytes), READ_BYTES_MAX);
-  const request = { offset, count: isSequential ? count - offset : wanted.count, maxBytes };
+  const maxBytes = Math.min(Math.max(requested.maxBytes, GROWTH * beforeBytes), READ_BYTES_MAX);
+  const request = { offset, count: isSequential ? count - offset : requested.count, maxBytes };
   return cache.load(PEER_RANGES, {
     key: logName,
     start: offset,
@@ -100,7 +106,7 @@ function findOrLoad(
     priority,
     load: async () => {
       const entries = await call(request, (bytes) => buffers.takeFor(bytes));
-      const release = () => buffers.give(new Uint8Array(entries.bytes.buffer));
+      const release = () => buffers.release(new Uint8Array(entries.bytes.buffer));
       return { entries: { ...entries, release }, isSequential, rest: entries };
     },
   });

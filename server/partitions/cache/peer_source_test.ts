@@ -21,7 +21,7 @@ class Segment implements PeerSegment {
   readonly fetched: number[] = [];
   isReachable = true;
 
-  /** Adds a record of several messages, or a single entry. */
+  /** Adds a record with one or more messages. */
   add(messages: number, lengthBytes: number): void {
     const record = new RecordBatchBuilder();
     const value = new Uint8Array(lengthBytes).fill(this.records.length + 1);
@@ -42,7 +42,7 @@ class Segment implements PeerSegment {
     return { ...place, bytes: into.subarray(0, bytes.length) };
   };
 
-  /** What a replica returns: at least one record, otherwise within the limits. */
+  /** Reads like a replica: at least one record, and otherwise within the limits. */
   expected({ count, maxBytes, offset }: RequestedMessages): LocatedMessages {
     const from = this.records.findIndex(({ end }) => end > offset);
     let to = from, length = 0;
@@ -60,14 +60,14 @@ class Segment implements PeerSegment {
 
 const all = { offset: 0, count: Infinity, maxBytes: 1024 * 1024 };
 
-/** A segment of so many ranges. Each has one message of a length that fills it. */
+/** A segment with the given number of ranges. One message fills each range. */
 function longSegment(ranges: number): Segment {
   const segment = new Segment();
   for (let i = 0; i < ranges; i++) segment.add(1, 1_000_000);
   return segment;
 }
 
-Deno.test("readFromPeer() returns what a replica would, whoever else reads", async () => {
+Deno.test("readFromPeer() returns the same as a replica, regardless of concurrent reads", async () => {
   const anyRecord = fc.tuple(fc.integer({ min: 1, max: 4 }), fc.nat(200));
   const anyRead = fc.record({
     offset: fc.nat(200),
@@ -97,7 +97,7 @@ Deno.test("readFromPeer() returns what a replica would, whoever else reads", asy
           assert.ok(count <= most.count, "it is within the limits");
           assert.equal(firstOffset, most.firstOffset);
           assert.deepEqual(bytes.slice(), most.bytes.slice(0, bytes.length));
-          // A reader may change the bytes.
+          // A caller may modify the bytes.
           bytes.fill(0xee);
           release?.();
         },
@@ -109,7 +109,7 @@ Deno.test("readFromPeer() returns what a replica would, whoever else reads", asy
   }));
 });
 
-Deno.test("readFromPeer() fetches once for clients that are near each other, and one range ahead", async () => {
+Deno.test("readFromPeer() fetches once for consumers at nearby offsets, and prefetches one range", async () => {
   const segment = longSegment(6);
   const memory = newReadMemory(undefined, 64 * 1024 * 1024);
   for (let offset = 0; offset < 5; offset++) {
@@ -122,14 +122,14 @@ Deno.test("readFromPeer() fetches once for clients that are near each other, and
     );
     if (offset > 0) assert.equal(segment.fetched.at(-1), offset + 1);
   }
-  // One more client is a little behind.
+  // Another consumer lags slightly.
   for (let offset = 0; offset < 5; offset++) {
     await readFromPeer(memory, segment, { ...all, offset });
   }
   assert.deepEqual(segment.fetched, [0, 1, 2, 3, 4, 5]);
 });
 
-Deno.test("readFromPeer() forgets the oldest ranges, and never those that are read", async () => {
+Deno.test("readFromPeer() evicts the oldest ranges, but never one that is being read", async () => {
   const segment = longSegment(100);
   const memory = newReadMemory(undefined, 64 * 1024 * 1024);
   const reads = Array.from(
@@ -144,7 +144,7 @@ Deno.test("readFromPeer() forgets the oldest ranges, and never those that are re
   assert.ok(segment.fetched.includes(0));
 });
 
-Deno.test("readFromPeer() reports an error to all that wait, and fetches again afterwards", async () => {
+Deno.test("readFromPeer() reports an error to all waiters, and fetches again afterwards", async () => {
   const segment = longSegment(2);
   segment.isReachable = false;
   const memory = newReadMemory(undefined, 64 * 1024 * 1024);

@@ -1,8 +1,8 @@
 /**
  * The cache of committed ranges. It holds data that a node has read or prefetched, up to the `read_cache` memory share.
  *
- * **Invalidation** is not needed. Committed records are immutable, and a key identifies one log: a compacted segment has
- * a new generation, and a re-created topic has new segment numbers. A range may contain deleted records, so callers
+ * **Invalidation** is not needed. Committed records are immutable, and a key identifies one log: a compacted segment
+ * has a new generation, and a re-created topic has new segment numbers. A range may contain deleted records, so callers
  * check the offset against metadata first. They also trim results at their high watermark or last stable offset.
  *
  * **Eviction.** Fully consumed ranges are evicted first, so a scan recycles its own memory. Other ranges follow in LRU
@@ -216,12 +216,12 @@ export class RangeCache {
     { bytes, priority }: { bytes: number; priority: Priority },
   ): boolean {
     const { fraction, idleMs } = PRIORITIES[priority];
-    const own = this.#sectionOf(kind), ownBytesMax = fraction * this.#bytesMax / 2;
-    const neededBytes = Math.min(OVERHEAD_BYTES + bytes, ownBytesMax);
+    const own = this.#sectionOf(kind), sectionBytesMax = fraction * this.#bytesMax / 2;
+    const neededBytes = Math.min(OVERHEAD_BYTES + bytes, sectionBytesMax);
     for (;;) {
-      const isOwnFull = own.usedBytes + neededBytes > ownBytesMax;
-      if (!isOwnFull && this.#usedBytes + neededBytes <= this.#bytesMax) return true;
-      const victim = this.#chooseVictim(kind, { idleMs, isOwnFull });
+      const isSectionFull = own.usedBytes + neededBytes > sectionBytesMax;
+      if (!isSectionFull && this.#usedBytes + neededBytes <= this.#bytesMax) return true;
+      const victim = this.#chooseVictim(kind, { idleMs, isSectionFull });
       // ⛔ Always admit one non-prefetch range per kind. Otherwise other kinds could starve its readers.
       if (victim === undefined) return own.usedBytes === 0 && priority !== "prefetch";
       this.remove(victim);
@@ -237,9 +237,9 @@ export class RangeCache {
   /** Selects the next range to evict for a range of `kind`. It prefers the kind that uses the most memory. */
   #chooseVictim(
     kind: RangeKind<unknown>,
-    { idleMs, isOwnFull }: { idleMs: number; isOwnFull: boolean },
+    { idleMs, isSectionFull }: { idleMs: number; isSectionFull: boolean },
   ): CachedRange<unknown> | undefined {
-    const sections = isOwnFull
+    const sections = isSectionFull
       ? [this.#sectionOf(kind)]
       : [...this.#sections.values()].sort((a, b) => b.usedBytes - a.usedBytes);
     const oldest = (list: "consumed" | "unread") =>

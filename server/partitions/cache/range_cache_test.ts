@@ -4,7 +4,7 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type CachedRange, type Priority, RangeCache, type RangeKind } from "./range_cache.ts";
 
 const MIB = 1024 * 1024;
-/** A little less than 1 MiB, so that a range with its overhead counts at most that. */
+/** Slightly less than 1 MiB, so that a range and its overhead fit in 1 MiB. */
 const RANGE_BYTES = MIB - 1024;
 
 /** A cache of 8 MiB. Values are the keys, and `freed` lists those that were freed. */
@@ -42,7 +42,7 @@ Deno.test("RangeCache evicts no range that is pinned or in flight", () => {
   assert.ok(inFlight.sizeBytes > 0);
 });
 
-Deno.test("RangeCache lets no kind evict the others, also not with a range above the limit", () => {
+Deno.test("RangeCache lets no kind evict the others, even with a range above the limit", () => {
   const { cache, newKind, put } = setUp(), quiet = newKind(), greedy = newKind();
   put(quiet, "quiet");
   for (let key = 0; key < 100; key++) put(greedy, `${key}`);
@@ -51,7 +51,7 @@ Deno.test("RangeCache lets no kind evict the others, also not with a range above
   assert.equal(cache.count(quiet), 1);
 });
 
-Deno.test("RangeCache keeps unread ranges from prefetches and deferred readers until they are idle", async () => {
+Deno.test("RangeCache protects unread ranges from prefetches and deferred reads until they are idle", async () => {
   const { clock, newKind, put } = setUp(), kind = newKind();
   const admitted = (priority: Priority) =>
     [1, 2, 3, 4, 5].filter((n) => put(kind, `${priority} ${clock.nowMs()} ${n}`, priority)).length;
@@ -60,7 +60,7 @@ Deno.test("RangeCache keeps unread ranges from prefetches and deferred readers u
   assert.deepEqual([admitted("prefetch"), admitted("deferred")], [0, 4]);
 });
 
-Deno.test("RangeCache keeps unread remote ranges from other kinds, and still serves each kind", () => {
+Deno.test("RangeCache protects unread remote ranges from other kinds, and still serves each kind", () => {
   const { freed, newKind, put } = setUp();
   for (const kind of [newKind({ isRemote: true }), newKind({ isRemote: true })]) {
     for (const key of ["a", "b", "c", "d"]) put(kind, key);
@@ -71,7 +71,7 @@ Deno.test("RangeCache keeps unread remote ranges from other kinds, and still ser
   assert.deepEqual(freed, ["prefetched"]);
 });
 
-Deno.test("RangeCache keeps a failure for its kind's time, and lets idle ranges expire", async () => {
+Deno.test("RangeCache caches a failure for its kind's duration, and expires idle ranges", async () => {
   const { cache, clock, freed, load, newKind, put } = setUp();
   const kind = newKind({ failureMs: 100, expiryMs: 1000 });
   await load(kind, "failed", Promise.reject(new Error("planted")))!.arrival;
@@ -87,7 +87,7 @@ Deno.test("RangeCache keeps a failure for its kind's time, and lets idle ranges 
   assert.equal(cache.usedBytes, 0);
 });
 
-Deno.test("RangeCache frees each value once, never one that is pinned or taken, and keeps its limit", async () => {
+Deno.test("RangeCache frees each value once, never one that is pinned or taken, and stays within its limit", async () => {
   const actions = ["put", "load", "arrive", "take", "pin", "consume", "wait"] as const;
   const step = fc.tuple(fc.constantFrom(...actions), fc.nat(99));
   await fc.assert(

@@ -88,11 +88,11 @@ export class ReadBuffers {
     const memory = this.takeFor(HEADROOM_BYTES + shared.length);
     memory.set(shared, HEADROOM_BYTES);
     const bytes = memory.subarray(HEADROOM_BYTES, HEADROOM_BYTES + shared.length);
-    return { bytes, headroomBefore: HEADROOM_BYTES, release: () => this.give(memory) };
+    return { bytes, headroomBefore: HEADROOM_BYTES, release: () => this.release(memory) };
   }
 
   /** Returns a buffer to the pool. */
-  give(buffer: Uint8Array): void {
+  release(buffer: Uint8Array): void {
     if (buffer.length !== BUFFER_BYTES) return;
     const idle = this.#idle, nowMs = this.#clock.nowMs();
     // Drop unused buffers. Otherwise the pool would retain 22 MiB after a burst.

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { ReadBuffers } from "./read_buffers.ts";
 
-Deno.test("ReadBuffers.begin() limits concurrent reads, and lets others start in order", async () => {
+Deno.test("ReadBuffers.begin() limits concurrent reads, and starts queued reads in order", async () => {
   const clock = new SimClock();
   const buffers = new ReadBuffers(clock);
   await clock.settle(Promise.all(Array.from({ length: 32 }, () => buffers.begin(1000))));
@@ -19,7 +19,7 @@ Deno.test("ReadBuffers.begin() limits concurrent reads, and lets others start in
   assert.equal(buffers.begin(1000), undefined);
 });
 
-Deno.test("ReadBuffers: when reads have taken their time, others have a turn before the next one", async () => {
+Deno.test("ReadBuffers yields to the event loop when reads have used their time budget", async () => {
   const rounds: (() => void)[] = [];
   let nowMs = 0;
   const clock = Object.assign(new SimClock(), {
@@ -48,11 +48,11 @@ Deno.test("ReadBuffers: when reads have taken their time, others have a turn bef
 
 const MIB = 1024 * 1024;
 
-Deno.test("ReadBuffers keeps only the buffers that recent reads have needed", async () => {
+Deno.test("ReadBuffers pools only as many buffers as recent reads needed", async () => {
   const clock = new SimClock(), buffers = new ReadBuffers(clock);
   const readAtOnce = (count: number) => {
     const taken = Array.from({ length: count }, () => buffers.take(MIB)!);
-    for (const buffer of taken) buffers.give(buffer);
+    for (const buffer of taken) buffers.release(buffer);
     return new Set(taken);
   };
   const burst = readAtOnce(10);

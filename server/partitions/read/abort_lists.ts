@@ -20,7 +20,7 @@ import {
 } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { RangeKind } from "../cache/mod.ts";
-import type { Patience } from "../routing/messages.ts";
+import type { BlockingMode } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /** Memory used by one aborted range, in bytes. */
@@ -39,12 +39,13 @@ export const ABORTS_RPC = defineService("partitions", {
 /** Serves {@link ABORTS_RPC}. */
 export function serveAborts(routes: Routes): Endpoints {
   return serve(ABORTS_RPC, {
-    aborts: (wanted) => readAborts(routes.segments.mustHold(wanted), wanted),
+    aborts: (requested) => readAborts(routes.segments.mustHold(requested), requested),
   });
 }
 
 /** A segment, and the position up to which its aborted transactions are needed. */
-export interface AbortSource extends SegmentTarget, Omit<AbortListQuery, "knownBefore">, Patience {
+export interface AbortSource
+  extends SegmentTarget, Omit<AbortListQuery, "knownBefore">, BlockingMode {
   readonly replicas: readonly number[];
   /** The segment's metadata, if it is sealed. See `StoredLogs`. */
   readonly known?: SegmentInfo;
@@ -119,11 +120,11 @@ export async function findAborts(
 async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts): Promise<void> {
   const { knownBefore } = known;
   const parts: (readonly AbortedRange[])[] = [];
-  for (let wanted = source;;) {
-    const { beforeAt, ranges } = await readAnywhere(routes, { ...wanted, knownBefore });
+  for (let requested = source;;) {
+    const { beforeAt, ranges } = await readAnywhere(routes, { ...requested, knownBefore });
     parts.push(ranges);
     if (beforeAt === null || beforeAt < knownBefore) break;
-    wanted = { ...source, position: beforeAt, isLength: false };
+    requested = { ...source, position: beforeAt, isLength: false };
   }
   for (const ranges of parts.reverse()) known.add(ranges);
   known.knownBefore = source.position + 1;
@@ -132,37 +133,37 @@ async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts
 /** Tries the local replica, then the other replicas with connected nodes first, and finally the bucket. */
 async function readAnywhere(
   routes: Routes,
-  wanted: AbortSource & AbortListQuery,
+  requested: AbortSource & AbortListQuery,
 ): Promise<AbortList> {
-  const { nodeId, peers, segments } = routes, partition = routes.partitionNow(wanted.partition);
-  const info = partition && segmentOf(partition, wanted.segment);
+  const { nodeId, peers, segments } = routes, partition = routes.partitionNow(requested.partition);
+  const info = partition && segmentOf(partition, requested.segment);
   // Use a non-retriable error. Otherwise clients would retry forever without seeing the cause.
   if (info !== undefined && isHole(info)) {
     throw new RemoteCorruptionError(
-      `segment ${info.number} of ${wanted.partition} was missing from the restored backup, so the outcome of ` +
+      `segment ${info.number} of ${requested.partition} was missing from the restored backup, so the outcome of ` +
         `earlier transactions is unknown: seek to offset ${
           info.baseOffset + info.count!
         }, or use read_uncommitted`,
     );
   }
   const rank = (node: number) => node === nodeId ? 0 : peers.isConnected(node) ? 1 : 2;
-  const { known } = wanted;
+  const { known } = requested;
   let failure: unknown;
-  const sources = wanted.replicas.toSorted((a, b) => rank(a) - rank(b));
-  if (sources.length === 0 || segments.storedLogs?.(wanted, { known })) sources.push(BUCKET);
+  const sources = requested.replicas.toSorted((a, b) => rank(a) - rank(b));
+  if (sources.length === 0 || segments.storedLogs?.(requested, { known })) sources.push(BUCKET);
   for (const node of sources) {
     try {
       if (node === BUCKET) {
-        return await readAborts(mustBeStored(segments.storedLogs, wanted, { known }), wanted);
+        return await readAborts(mustBeStored(segments.storedLogs, requested, { known }), requested);
       }
-      if (node === nodeId) return await readAborts(segments.mustHold(wanted), wanted);
-      return await ABORTS_RPC.aborts.call(peers, node, wanted);
+      if (node === nodeId) return await readAborts(segments.mustHold(requested), requested);
+      return await ABORTS_RPC.aborts.call(peers, node, requested);
     } catch (error) {
       failure = error;
     }
   }
   throw new UnavailableError(
-    `failed to read the aborted transactions in segment ${wanted.segment} of ${wanted.partition}: ` +
+    `failed to read the aborted transactions in segment ${requested.segment} of ${requested.partition}: ` +
       (failure as Error).message,
   );
 }

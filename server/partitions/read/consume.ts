@@ -32,7 +32,7 @@ export const CONSUME_RPC = defineService("partitions", {
 /** Serves {@link CONSUME_RPC}. */
 export function serveConsume(routes: Routes): Endpoints {
   return serve(CONSUME_RPC, {
-    consume: (request) => ifLeading(consumeHere(routes, request, CONSUMED_BYTES_MAX)),
+    consume: (request) => ifLeading(consumeAsLeader(routes, request, CONSUMED_BYTES_MAX)),
   });
 }
 
@@ -52,7 +52,7 @@ export function routeConsume(
       count: Math.min(count, CONSUME_ENTRIES_MAX),
       isUnconfirmed,
     };
-    if (leader === routes.nodeId) return consumeHere(routes, request);
+    if (leader === routes.nodeId) return consumeAsLeader(routes, request);
     return CONSUME_RPC.consume.call(routes.peers, leader, request, { timeoutMs });
   });
 }
@@ -76,9 +76,9 @@ export async function routeConsumeAny(
       const taken = await routeConsume(routes, partition, { count, isUnconfirmed });
       if (taken.count > 0) return { ...taken, isExhausted: false };
     }
-    const isAnswered = isUnconfirmed &&
-      await confirmLeadership().answer((ageMs) => ageMs < LEADERSHIP_POLL_MS_MAX);
-    if (isAnswered && openSegments().every((open, i) => open === before[i] && !open?.isSealing)) {
+    const isConfirmed = isUnconfirmed &&
+      await confirmLeadership().wait((ageMs) => ageMs < LEADERSHIP_POLL_MS_MAX);
+    if (isConfirmed && openSegments().every((open, i) => open === before[i] && !open?.isSealing)) {
       break;
     }
   }
@@ -91,7 +91,7 @@ export async function routeConsumeAny(
  * @param bytesMax See `SharedCursor.consume`.
  * @throws {NotLeaderError | SegmentClosedError | TooLargeError} if nothing was consumed.
  */
-export function consumeHere(
+export function consumeAsLeader(
   routes: Routes,
   { count, isUnconfirmed, partition, segment }: ConsumeRequest,
   bytesMax?: number,

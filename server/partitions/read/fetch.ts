@@ -21,9 +21,9 @@ import {
 import { mustReadManifest, WouldBlockError } from "../../replication/mod.ts";
 import type { LocatedMessages } from "../cache/mod.ts";
 import type {
+  BlockingMode,
   Isolation,
   OpenSegmentRecords,
-  Patience,
   ReadRequest,
   Watermarks,
 } from "../routing/messages.ts";
@@ -37,7 +37,7 @@ import {
 import { filterAborted } from "./aborted_records.ts";
 import type { FetchedMessages, FetchSpec } from "./fetch_spec.ts";
 import { awaitLocalReplica } from "./follower_reads.ts";
-import { askLeader, leaderEndOffsetOf, readLeaderSegment } from "./leader_reads.ts";
+import { leaderEndOffsetOf, queryLeader, readLeaderSegment } from "./leader_reads.ts";
 import { readLocalReplica, readSegment } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
@@ -134,12 +134,12 @@ async function readVisible(
   if (found === "stale") return found;
   const { highWatermark, transactions } = found;
   try {
-    const hidden = spec.isUncommitted ? undefined : filterAborted(
+    const filtering = spec.isUncommitted ? undefined : filterAborted(
       routes,
       { ...view, highWatermark, transactions, isNonBlocking: spec.isNonBlocking },
       found,
     );
-    if (hidden !== undefined) await hidden;
+    if (filtering !== undefined) await filtering;
   } catch (error) {
     found.release?.();
     // The segment with the abort list may have been deleted or compacted.
@@ -175,19 +175,19 @@ async function readOpenSegment(
 ): Promise<SegmentResult> {
   const { open: segment, partition } = view, waitsForReplica = isInZone(routes, segment, spec);
   if (spec.offset >= visibleEndOffsetOf(view, spec)) {
-    if (!waitsForReplica) return await askLeader(routes, view, spec);
+    if (!waitsForReplica) return await queryLeader(routes, view, spec);
     const followed = routes.followed.of(view.partition);
-    const told = await askLeader(routes, view, { ...spec, count: 0, maxBytes: 0 });
-    if (told === "stale") return told;
-    followed.learn(told);
-    if (spec.offset >= visibleEndOffsetOf(told, spec)) return told;
+    const reported = await queryLeader(routes, view, { ...spec, count: 0, maxBytes: 0 });
+    if (reported === "stale") return reported;
+    followed.learn(reported);
+    if (spec.offset >= visibleEndOffsetOf(reported, spec)) return reported;
     view = followed.extend(view);
   }
   const request = boundedRequest(view, segment, spec);
   const entries = waitsForReplica
     ? await awaitLocalReplica(routes, { partition, segment }, request)
     : await readLocalReplica(routes, request).catch(() => null);
-  if (entries === null) return await askLeader(routes, view, spec);
+  if (entries === null) return await queryLeader(routes, view, spec);
   return inPartition(entries, segment, view);
 }
 
@@ -198,11 +198,11 @@ async function readSealedSegment(
   { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
 ): Promise<SegmentResult> {
   const { offset } = spec, { open, partition } = view;
-  const told = offset < visibleEndOffsetOf(view, spec)
+  const reported = offset < visibleEndOffsetOf(view, spec)
     ? view
-    : await askLeader(routes, view, { offset: open.baseOffset, count: 0, maxBytes: 0 });
-  if (told === "stale") return told;
-  const { highWatermark, transactions } = told;
+    : await queryLeader(routes, view, { offset: open.baseOffset, count: 0, maxBytes: 0 });
+  if (reported === "stale") return reported;
+  const { highWatermark, transactions } = reported;
   const request = boundedRequest({ ...view, highWatermark, transactions }, segment, spec);
   if (request.count <= 0) {
     return { bytes: NO_BYTES, count: 0, firstOffset: offset, highWatermark, transactions };
@@ -212,7 +212,7 @@ async function readSealedSegment(
       ? await awaitLocalReplica(routes, { partition, segment }, request)
       : null;
     const entries = local ?? await readSegment(routes, segment, request);
-    return inPartition(entries, segment, told);
+    return inPartition(entries, segment, reported);
   } catch (error) {
     if (error instanceof WouldBlockError) throw error;
     if (await routes.isReplaced(partition, segment)) return "stale";
@@ -228,7 +228,7 @@ function boundedRequest(
   view: PartitionView,
   { baseOffset, count, generation, number }: SegmentInfo,
   spec: FetchSpec,
-): ReadRequest & Patience {
+): ReadRequest & BlockingMode {
   const end = Math.min(visibleEndOffsetOf(view, spec), baseOffset + (count ?? Infinity));
   return {
     partition: view.partition.name,

@@ -5,10 +5,10 @@
  */
 
 import type { Entries } from "../../replication/mod.ts";
-import type { Isolation, Patience } from "../routing/messages.ts";
+import type { BlockingMode, Isolation } from "../routing/messages.ts";
 
 /** Fetch parameters. The first record is returned even if it exceeds `count` or `maxBytes`. */
-export interface FetchSpec extends Isolation, Patience {
+export interface FetchSpec extends Isolation, BlockingMode {
   offset: number;
   /** Maximum number of messages. 0 returns only the locally known start and end offsets. */
   count: number;

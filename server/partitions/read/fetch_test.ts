@@ -14,7 +14,7 @@ import { ZoneTraffic } from "../routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
-/** A node that leads t/1, which has one committed entry. */
+/** A node that leads t/1, which has one committed message. */
 function leader(
   lease: { isValid: boolean; isClosed?: boolean; isAwaitingResponse?: boolean },
 ): { routes: Routes; watermarkWatcher: WatermarkWatcher; waits: number[] } {
@@ -52,7 +52,7 @@ function leader(
 const first = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100, waitMs: 0 };
 const beyond = { ...first, offset: 1 };
 
-Deno.test("readAsLeader() reports the partition's end only when a majority has answered", async () => {
+Deno.test("readAsLeader() reports the high watermark only after a leadership check", async () => {
   const lease = { isValid: true, isAwaitingResponse: false };
   const { routes } = leader(lease);
   assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.highWatermark, 1);
@@ -62,7 +62,7 @@ Deno.test("readAsLeader() reports the partition's end only when a majority has a
   assert.equal(await readAsLeader(routes, beyond), null);
 });
 
-Deno.test("readAsLeader() returns entries that come while it asks, without the answer", async () => {
+Deno.test("readAsLeader() returns messages that arrive during the leadership check, without waiting for it", async () => {
   const { routes } = leader({ isValid: true, isAwaitingResponse: true });
   const led = Object.assign(routes.segments.led("t")!, { highWatermark: 0, lastStableOffset: 0 });
   const found = readAsLeader(routes, first);
@@ -70,14 +70,14 @@ Deno.test("readAsLeader() returns entries that come while it asks, without the a
   assert.equal((await found)?.count, 1);
 });
 
-Deno.test("readAsLeader() doesn't report the partition's end from a closed segment", async () => {
+Deno.test("readAsLeader() doesn't report the high watermark from a closed segment", async () => {
   const { routes } = leader({ isValid: true, isClosed: true });
   assert.equal(await readAsLeader(routes, { ...first, count: 0 }), null);
   assert.equal(await readAsLeader(routes, beyond), null);
   assert.equal((await readAsLeader(routes, first))?.count, 1);
 });
 
-Deno.test("readAsLeader() reads from another replica what is committed and not on this node's disk yet", async () => {
+Deno.test("readAsLeader() reads committed messages from a follower if they aren't written locally yet", async () => {
   const { routes } = leader({ isValid: true });
   const led = routes.segments.led("t")!;
   Object.assign(led, { highWatermark: 2, lastStableOffset: 2, replicas: [1, 2] });
@@ -94,12 +94,12 @@ Deno.test("readAsLeader() reads from another replica what is committed and not o
   assert.deepEqual([found?.firstOffset, found?.count, found?.bytes.length], [1, 1, 13]);
 });
 
-Deno.test("readAsLeader() returns committed entries with and without a lease", async () => {
+Deno.test("readAsLeader() returns committed messages with and without a lease", async () => {
   const { routes } = leader({ isValid: false });
   assert.equal((await readAsLeader(routes, first))?.count, 1);
 });
 
-Deno.test("longPollAsLeader() doesn't wait without a lease, and returns null if the lease ends meanwhile", async () => {
+Deno.test("longPollAsLeader() doesn't wait without a lease, and returns null if the lease expires", async () => {
   const lease = { isValid: false };
   const { waits, ...parts } = leader(lease);
   assert.equal(await longPollAsLeader(parts, { ...beyond, waitMs: 100 }), null);
@@ -111,7 +111,7 @@ Deno.test("longPollAsLeader() doesn't wait without a lease, and returns null if 
   assert.deepEqual(waits, [100]);
 });
 
-Deno.test("emptyFetchFrom() answers only at the end of an open segment that this node leads with a lease", () => {
+Deno.test("emptyFetchFrom() responds only at the end of an open segment that this node leads with a lease", () => {
   const lease = { isValid: true, isClosed: false };
   const { routes } = leader(lease);
   const known = { segments: [{ number: 1, baseOffset: 0, count: null }], deleteRecordsOffset: 0 };
@@ -123,7 +123,7 @@ Deno.test("emptyFetchFrom() answers only at the end of an open segment that this
   )!;
   assert.deepEqual([count, highWatermark, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
   for (const offset of [0, 2]) assert.equal(emptyFetchFrom(routes, "t", offset), null);
-  lease.isClosed = true; // the next segment may have entries already
+  lease.isClosed = true; // the next segment may already have messages
   assert.equal(emptyFetchFrom(routes, "t", 1), null);
   lease.isClosed = false;
   lease.isValid = false;
@@ -132,11 +132,11 @@ Deno.test("emptyFetchFrom() answers only at the end of an open segment that this
   known.deleteRecordsOffset = 2; // deleted records: the offset is out of range
   assert.equal(emptyFetchFrom(routes, "t", 1), null);
   known.deleteRecordsOffset = 0;
-  known.segments[0]!.number = 2; // metadata is ahead of what this node leads
+  known.segments[0]!.number = 2; // metadata is ahead of the locally open segment
   assert.equal(emptyFetchFrom(routes, "t", 1), null);
 });
 
-Deno.test("fetchPartition() reads what this node leads, and looks further if that fails", async () => {
+Deno.test("fetchPartition() reads locally as the leader, and falls back if that fails", async () => {
   const { routes } = leader({ isValid: false });
   const segment = { number: 1, baseOffset: 0, count: null, replicas: [] };
   const known = { name: "t", segments: [segment], deleteRecordsOffset: 0 };
@@ -161,7 +161,7 @@ Deno.test("fetchPartition() reads what this node leads, and looks further if tha
   await assert.rejects(fetchPartition(routes, "t", spec), /another way/);
 });
 
-Deno.test("fetchPartition() asks no other node for an offset that no partition reaches", async () => {
+Deno.test("fetchPartition() queries no other node for an offset that no partition can reach", async () => {
   const segment = { number: 1, baseOffset: 0, count: null, leader: 2 };
   const known = { name: "t", segments: [segment], deleteRecordsOffset: 0 };
   const routes = fake<Routes>({

@@ -12,7 +12,7 @@ import { UnavailableError } from "../../common/mod.ts";
 import type { PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import type { LocatedMessages } from "../cache/mod.ts";
-import type { Patience, ReadRequest } from "../routing/messages.ts";
+import type { BlockingMode, ReadRequest } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import { readLocalReplica } from "./segment_reads.ts";
 
@@ -24,15 +24,15 @@ const NON_BLOCKING_LAG_MS_MAX = 4;
 const RETRY_MS = { min: 1, max: 50 } as const;
 
 /**
- * Reads the local replica as soon as it has the requested offset. Returns `null` if the replica doesn't catch up in time
- * or can't be read.
+ * Reads the local replica as soon as it has the requested offset. Returns `null` if the replica doesn't catch up in
+ * time or can't be read.
  *
  * @throws {WouldBlockError} if the read is non-blocking and would have to wait.
  */
 export async function awaitLocalReplica(
   routes: Routes,
   { partition, segment }: { partition: PartitionInfo; segment: SegmentInfo },
-  request: ReadRequest & Patience,
+  request: ReadRequest & BlockingMode,
 ): Promise<LocatedMessages | null> {
   const followed = routes.followed.of(partition), offset = segment.baseOffset + request.offset;
   for (;;) {

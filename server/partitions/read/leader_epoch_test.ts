@@ -6,15 +6,15 @@ import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/m
 import { checkLeaderEpoch, routeEpochEnd } from "./leader_epoch.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** A node that learns of `news` when it refreshes its metadata. */
-function routesWith(known: Command[], news: Command[] = []) {
+/** A node that applies `updates` when it refreshes its metadata. */
+function routesWith(known: Command[], updates: Command[] = []) {
   const state = stateAfter(known);
   const partitionNow = (partition: string) => state.partitions.get(partition);
   return fake<Routes>({
     partitionNow,
     mustFindPartition: (partition: string) => Promise.resolve(partitionNow(partition)!),
     refresh: () => {
-      for (const command of news.splice(0)) state.apply(command, []);
+      for (const command of updates.splice(0)) state.apply(command, []);
       return Promise.resolve();
     },
   });
@@ -26,7 +26,7 @@ const RECREATED: Command[] = [
   creation([1], { firstSegment: 2 }),
 ];
 
-Deno.test("checkLeaderEpoch() accepts the present leader epoch and older ones at once", () => {
+Deno.test("checkLeaderEpoch() immediately accepts the current leader epoch and older ones", () => {
   const routes = routesWith([
     creation([1]),
     { kind: "beginSeal", partition: "t", segment: 1 },
@@ -36,16 +36,16 @@ Deno.test("checkLeaderEpoch() accepts the present leader epoch and older ones at
   assert.equal(checkLeaderEpoch(routes, "t", 1), undefined);
 });
 
-Deno.test("checkLeaderEpoch() refuses an epoch from before the topic was re-created", async () => {
+Deno.test("checkLeaderEpoch() rejects an epoch from before the topic was recreated", async () => {
   await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 1)!, FencedLeaderEpochError);
 });
 
-Deno.test("checkLeaderEpoch() refreshes metadata before it refuses an epoch", async () => {
+Deno.test("checkLeaderEpoch() refreshes metadata before it rejects an epoch", async () => {
   await checkLeaderEpoch(routesWith(RECREATED.slice(0, 1), RECREATED.slice(1)), "t", 2);
   await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 3)!, UnknownLeaderEpochError);
 });
 
-Deno.test("routeEpochEnd() knows where epochs without messages end, though metadata has no segments for them", async () => {
+Deno.test("routeEpochEnd() finds the end of empty epochs, although metadata has no segments for them", async () => {
   const routes = routesWith([
     creation([1]),
     sealing(1, 0),
@@ -60,7 +60,7 @@ Deno.test("routeEpochEnd() knows where epochs without messages end, though metad
     const { endOffset, leaderEpoch } = await routeEpochEnd(routes, "t", epoch);
     return [leaderEpoch, endOffset];
   };
-  // As Kafka: the last epoch up to the wanted one that has messages.
+  // As in Kafka: the last epoch with messages that is not above the requested one.
   assert.deepEqual(await endOf(2), [2, 5]);
   assert.deepEqual(await endOf(3), [2, 5]);
   assert.deepEqual(await endOf(4), [2, 5]);

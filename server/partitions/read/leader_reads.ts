@@ -45,7 +45,7 @@ export function findWatermarks(routes: Routes, partition: string): Promise<Water
 }
 
 /** Reads the view's open segment from its leader. Returns `"stale"` if the segment has since been sealed. */
-export function askLeader(
+export function queryLeader(
   routes: Routes,
   { open: segment, partition: { name: partition } }: PartitionView,
   spec: FetchSpec,
@@ -72,8 +72,8 @@ async function sendToLeader(
 
 /**
  * Reads a segment that this node leads, for a local client or another node. Returns `null` if this node is not the
- * leader or can't confirm it. Committed messages can be read without a lease, because they stay committed. Reporting the
- * end of the partition requires confirmation by a majority.
+ * leader or can't confirm it. Committed messages can be read without a lease, because they stay committed. Reporting
+ * the end of the partition requires confirmation by a majority.
  *
  * @throws {OffsetOutOfRangeError}
  */
@@ -95,8 +95,8 @@ export async function readAsLeader(
 /**
  * Reads the leader's log up to the high watermark. A recovery may truncate records beyond it.
  *
- * If the local disk is slow, followers may already have served messages that the leader hasn't written yet. The reported
- * high watermark must still include them.
+ * If the local disk is slow, followers may already have served messages that the leader hasn't written yet. The
+ * reported high watermark must still include them.
  */
 export async function readLeaderSegment(
   routes: Routes,
@@ -110,22 +110,22 @@ export async function readLeaderSegment(
       `offset ${offset} is beyond the high watermark ${highWatermark} of ${request.partition}`,
     );
   }
-  const wanted = Math.min(count, leaderEndOffsetOf(led, request) - offset);
-  if (wanted <= 0) {
+  const requested = Math.min(count, leaderEndOffsetOf(led, request) - offset);
+  if (requested <= 0) {
     return { highWatermark, transactions, bytes: NO_BYTES, count: 0, firstOffset: offset };
   }
   const first = offset - led.baseOffset;
-  const readOwnLog = async () => {
-    const count = Math.min(wanted, led.readableEndOffset - offset);
+  const readLocalLog = async () => {
+    const count = Math.min(requested, led.readableEndOffset - offset);
     if (count <= 0) {
       throw new UnavailableError("the messages are not yet written to the local disk");
     }
     return await readFromDisk(routes, { log: led.writer.log, offset: first, count, maxBytes });
   };
-  const { firstOffset, ...entries } = await readOwnLog().catch(() => {
+  const { firstOffset, ...entries } = await readLocalLog().catch(() => {
     // Fall back to the other replicas.
     const { partition, segment } = request;
-    const limits = { count: wanted, maxBytes };
+    const limits = { count: requested, maxBytes };
     return readSegment(routes, led, { partition, segment, offset: first, ...limits });
   });
   const known = highWatermark - led.baseOffset;

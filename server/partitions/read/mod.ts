@@ -12,8 +12,8 @@
  * `leader_reads.ts` reads the leader's log directly, and uses `segment_reads.ts` only if the disk fails or lags.
  * `aborted_records.ts` then filters aborted transactions from the result.
  *
- * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader epoch,
- * and reads past holes. Uses `routing/` and `cache/`.
+ * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader
+ * epoch, and reads past holes. Uses `routing/` and `cache/`.
  *
  * @module
  */

@@ -29,7 +29,12 @@ import {
   readFromPeer,
   type RequestedMessages,
 } from "../cache/mod.ts";
-import { type Patience, type ReadRequest, readRequest, readResponse } from "../routing/messages.ts";
+import {
+  type BlockingMode,
+  type ReadRequest,
+  readRequest,
+  readResponse,
+} from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /** Reads the replica of another node. */
@@ -56,7 +61,7 @@ interface HeldSegment {
 export async function readSegment(
   routes: Routes,
   segment: HeldSegment | SegmentInfo,
-  request: ReadRequest & Patience,
+  request: ReadRequest & BlockingMode,
 ): Promise<LocatedMessages> {
   const { replicas } = segment;
   try {
@@ -147,7 +152,7 @@ async function callReplicas(
   const rank = (id: number) => (peers.isConnected(id) ? 0 : 2) + Number(zones.isRemote(id));
   const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
   const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
-  let refusal: RemoteError | undefined;
+  let rejection: RemoteError | undefined;
   for (const holder of others) {
     try {
       const entries = await SEGMENT_READ_RPC.read.call(peers, holder, request, options);
@@ -157,7 +162,7 @@ async function callReplicas(
       failure = new Error(`the response from node ${holder} lacks offset ${request.offset}`);
     } catch (error) {
       failure = error;
-      if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") refusal = error;
+      if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") rejection = error;
     }
   }
   throw new UnavailableError(
@@ -165,14 +170,14 @@ async function callReplicas(
       segment.replicas.join(", ")
     }): ` +
       (failure as Error).message,
-    { cause: refusal },
+    { cause: rejection },
   );
 }
 
 async function readFromBucket(
   routes: Routes,
   known: SegmentInfo,
-  request: ReadRequest & Patience,
+  request: ReadRequest & BlockingMode,
 ): Promise<LocatedMessages> {
   const { count, isNonBlocking, offset } = request;
   const log = mustBeStored(routes.segments.storedLogs, request, { isNonBlocking, known });

@@ -18,14 +18,14 @@ import { ZoneTraffic } from "../routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
-/** Returns a response as its caller receives it. These are short, so they have one piece. */
+/** Returns a response as its caller receives it. These responses are small, so they have one chunk. */
 function encodeResponse(response: Parameters<typeof readResponse.encode>[0]): Uint8Array {
   const body = readResponse.encode(response);
   assert.ok(body instanceof Uint8Array);
   return body;
 }
 
-/** A replica that has accepted one entry. The test says what of it can be read. */
+/** A replica that has accepted one message. The test controls whether it is readable. */
 function segmentsWith(written: () => boolean): Segments {
   const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
   const nothing = { ...entry, bytes: new Uint8Array(0), count: 0, entryCount: 0 };
@@ -37,7 +37,7 @@ function segmentsWith(written: () => boolean): Segments {
   return fake<Segments>({ mustHold: () => log, emitterOf: () => undefined });
 }
 
-/** The metadata of a node that knows one partition. */
+/** A node's metadata with one partition. */
 function knowing(segments: object[]) {
   const known = {
     name: "t",
@@ -54,7 +54,7 @@ function knowing(segments: object[]) {
   };
 }
 
-/** What a node knows of a partition whose only sealed segment is on node 2. */
+/** A node's metadata for a partition whose only sealed segment is on node 2. */
 function withSealed({ baseOffset, count }: { baseOffset: number; count: number }) {
   const open = { number: 2, baseOffset: baseOffset + count, count: null };
   const segments = [{ number: 1, baseOffset, count, replicas: [2] }, open];
@@ -65,7 +65,7 @@ function withSealed({ baseOffset, count }: { baseOffset: number; count: number }
   };
 }
 
-Deno.test("readLocalReplica() refuses committed entries that this node has not written yet", async () => {
+Deno.test("readLocalReplica() fails for committed messages that aren't written locally yet", async () => {
   let isWritten = false;
   const routes = { ...newReadMemory(), segments: segmentsWith(() => isWritten) } as Routes;
   const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
@@ -74,7 +74,7 @@ Deno.test("readLocalReplica() refuses committed entries that this node has not w
   assert.equal((await readLocalReplica(routes, request)).count, 1);
 });
 
-Deno.test("readSegment() asks connected nodes first", async () => {
+Deno.test("readSegment() tries connected nodes first", async () => {
   const asked: number[] = [];
   const peers = {
     isConnected: (node: number) => node === 4,
@@ -93,7 +93,7 @@ Deno.test("readSegment() asks connected nodes first", async () => {
   assert.deepEqual(asked, [4, 2]);
 });
 
-Deno.test("readSegment() follows a segment that has moved before this node has learned of it", async () => {
+Deno.test("readSegment() finds a segment that has moved while local metadata is stale", async () => {
   const stale = fake<SegmentInfo>({ number: 1, generation: 0, count: 1, replicas: [2] });
   const segments = [stale];
   let isMoved = false;
@@ -123,7 +123,7 @@ Deno.test("readSegment() follows a segment that has moved before this node has l
   assert.equal(await read(), 1);
 });
 
-Deno.test("CursorSource keeps what it has read ahead until it has returned all of it", async () => {
+Deno.test("CursorSource retains prefetched messages until it has returned all of them", async () => {
   const packed = new RecordBatchBuilder();
   for (let i = 0; i < 2; i++) packed.add(new Uint8Array(3));
   const routes = fake<Routes>({
@@ -145,14 +145,14 @@ Deno.test("CursorSource keeps what it has read ahead until it has returned all o
   assert.ok(routes.cache.usedBytes < usedBytes);
 });
 
-/** A reader of an open segment with 21 messages, of which 3 are decided. */
+/** A reader of an open segment with 21 messages, of which 3 are stable. */
 async function readerOfOpenSegment() {
   const store = await open(newDrive());
   const log = store.create("t");
   for (let value = 0; value < 21; value++) await log.append(batchOf(Uint8Array.of(value)));
   const segments = [{ number: 1, baseOffset: 0, count: null, replicas: [1] }];
   const transactions = { firstUnstableOffset: 3, abortsAt: null };
-  // Without a readable end the fetch takes the general path, which asks for the replica.
+  // Without a readable end offset, the fetch uses the general path, which looks up the replica.
   const led = { number: 1, highWatermark: 20, readableEndOffset: 0, transactions };
   const clock = new SimClock(), memory = newReadMemory(clock);
   let reads = 0;
@@ -171,7 +171,7 @@ async function readerOfOpenSegment() {
   return { clock, countAt, led, reads: () => reads, store };
 }
 
-Deno.test("CursorSource reads ahead in the open segment, as far as it is decided", async () => {
+Deno.test("CursorSource prefetches in the open segment, up to the last stable offset", async () => {
   const { countAt, led, reads, store } = await readerOfOpenSegment();
   assert.deepEqual([await countAt(0, 1), await countAt(1, 9), reads()], [1, 2, 1]);
   led.transactions.firstUnstableOffset = 5;
@@ -179,11 +179,11 @@ Deno.test("CursorSource reads ahead in the open segment, as far as it is decided
   await store.close();
 });
 
-Deno.test("CursorSource reads little ahead after it had to drop messages, and then more", async () => {
+Deno.test("CursorSource shrinks its read-ahead after dropping messages, and then grows it again", async () => {
   const { clock, countAt, led, reads, store } = await readerOfOpenSegment();
   led.transactions.firstUnstableOffset = 20;
   await countAt(0, 1);
-  await clock.runFor(61_000); // the rest expires
+  await clock.runFor(61_000); // the remainder expires
   const readsAt: number[] = [];
   for (let offset = 1; offset < 16; offset++) {
     const before = reads();
@@ -194,7 +194,7 @@ Deno.test("CursorSource reads little ahead after it had to drop messages, and th
   await store.close();
 });
 
-Deno.test("CursorSource returns single messages of batches, and unpacks them once", async () => {
+Deno.test("CursorSource returns individual messages of a batch, and decompresses it once", async () => {
   const stored = new RecordBatchBuilder();
   const values = ["a", "b", "c"].map((text) => new TextEncoder().encode(text));
   const batch = encodeBatch(

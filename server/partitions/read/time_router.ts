@@ -42,7 +42,8 @@ interface Range {
 }
 
 /**
- * Finds the first message at or after a timestamp, or the first with the largest timestamp. Returns `null` if none does.
+ * Finds the first message at or after a timestamp, or the first with the largest timestamp. Returns `null` if none
+ * does.
  *
  * @param options With `stopsAtHole`, returns the first offset of a hole that may contain the message. Default: throws.
  * @throws the errors of `fetchPartition()`.
@@ -100,9 +101,9 @@ async function findOffsetAt(
 }
 
 /**
- * Returns a copy of the segment list and the matching high watermark. ⛔ They must be consistent. After a concurrent seal,
- * the high watermark lies in a later segment, where the running maximum restarts, and the search would miss messages.
- * The list is copied because retention shifts its elements, which would make the search skip a segment.
+ * Returns a copy of the segment list and the matching high watermark. ⛔ They must be consistent. After a concurrent
+ * seal, the high watermark lies in a later segment, where the running maximum restarts, and the search would miss
+ * messages. The list is copied because retention shifts its elements, which would make the search skip a segment.
  */
 async function segmentsNow(
   routes: Routes,
@@ -150,12 +151,12 @@ class TimeLookup {
 
   constructor(
     routes: Routes,
-    wanted: { partition: string; topicId: string; timestampMs: number },
+    requested: { partition: string; topicId: string; timestampMs: number },
   ) {
     this.#routes = routes;
-    this.#partition = wanted.partition;
-    this.#topicId = wanted.topicId;
-    this.#timestampMs = wanted.timestampMs;
+    this.#partition = requested.partition;
+    this.#topicId = requested.topicId;
+    this.#timestampMs = requested.timestampMs;
   }
 
   async find(messages: Range, segment: SegmentInfo): Promise<TimedOffset | null> {

@@ -27,7 +27,7 @@ function logOf(timesMs: readonly number[]): Log {
   });
 }
 
-/** A node that holds these segments. The leader says that the partition ends at `end()`. */
+/** A node with replicas of these segments. The leader reports `end()` as the high watermark. */
 function routesWith(
   state: MetadataState,
   { end, logOf }: { end: () => number; logOf: (segment: number) => Log | undefined },
@@ -52,12 +52,12 @@ function routesWith(
   });
 }
 
-Deno.test("routeOffsetAt() finds a message from the future while its segment is sealed", async () => {
+Deno.test("routeOffsetAt() finds a message with a future timestamp while its segment is being sealed", async () => {
   const state = stateAfter([creation([1])]);
   const logs = [logOf([5000, 1000]), logOf([1001, 1002])];
   const routes = routesWith(state, {
     logOf: (segment) => logs[segment - 1],
-    // The leader closes the segment, and the next one answers.
+    // The leader closes the segment, and the next leader responds.
     end: () => {
       if (openSegmentOf(state.partitions.get("t")!).number === 1) state.apply(sealing(1, 2), []);
       return 4;
@@ -69,7 +69,7 @@ Deno.test("routeOffsetAt() finds a message from the future while its segment is 
   assert.deepEqual(await routeOffsetAt(routes, "t", -5000), { offset: 0, timestampMs: 5000 });
 });
 
-Deno.test("routeOffsetAt() passes no segment over while earlier ones are trimmed", async () => {
+Deno.test("routeOffsetAt() skips no segment while earlier ones are trimmed", async () => {
   const state = stateAfter([creation([1]), sealing(1, 1), sealing(2, 1), sealing(3, 1)]);
   const logs = [logOf([1000]), logOf([2000]), logOf([3000])];
   const routes = routesWith(state, {
@@ -95,13 +95,13 @@ Deno.test("routeOffsetAt() searches again if the messages that it reads are trim
   assert.deepEqual(await routeOffsetAt(routes, "t", 1500), { offset: 1, timestampMs: 2000 });
 });
 
-Deno.test("routeOffsetAt() unpacks few of many batches that say a wrong time", async () => {
+Deno.test("routeOffsetAt() decompresses only a few of many batches with an incorrect maximum timestamp", async () => {
   const state = stateAfter([creation([1])]);
   const count = 50;
   const records = new RecordBatchBuilder();
   for (let i = 0; i < count; i++) {
     const batch = producedBatch({ timestampMs: 1000 });
-    new DataView(batch.buffer, batch.byteOffset).setBigInt64(35, 9000n); // its largest time
+    new DataView(batch.buffer, batch.byteOffset).setBigInt64(35, 9000n); // its maximum timestamp
     records.addBatch(batch, { messages: 1, timestampMs: 9000 });
   }
   const log = fake<Log>({

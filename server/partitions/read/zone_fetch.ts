@@ -1,7 +1,7 @@
 /**
- * Fetch from follower (KIP-392), for consumers that set `client.rack`. A node in another zone redirects the consumer to a
- * replica in the consumer's zone. That follower serves the records from its own disk (`follower_reads.ts`), and requests
- * only the watermarks from the leader.
+ * Fetch from follower (KIP-392), for consumers that set `client.rack`. A node in another zone redirects the consumer to
+ * a replica in the consumer's zone. That follower serves the records from its own disk (`follower_reads.ts`), and
+ * requests only the watermarks from the leader.
  *
  * @module
  */
@@ -45,7 +45,7 @@ export class ZoneFetch {
   readonly #parts: ZoneFetchParts;
   readonly #rack: string;
   readonly #mayRead: (partition: string) => boolean;
-  readonly #asked: Map<string, PendingWatermark> = new Map();
+  readonly #requested: Map<string, PendingWatermark> = new Map();
   /** The pending requests that have not been sent yet. */
   #unsent: [partition: string, PendingWatermark][] = [];
   readonly #calls: Set<Promise<void>> = new Set();
@@ -104,11 +104,11 @@ export class ZoneFetch {
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
     // A rejected fetch doesn't wait for its RPC. With one RPC per fetch, client retries would use up all RPC slots.
-    const mayAsk = !isNetworkIsolated || followed.pendingCalls === 0;
-    if (mayAsk && this.#asked.get(partition)?.followed !== followed) {
-      const asked = { leader, followed, isConfirmed: false };
-      this.#asked.set(partition, asked);
-      this.#unsent.push([partition, asked]);
+    const mayQuery = !isNetworkIsolated || followed.pendingCalls === 0;
+    if (mayQuery && this.#requested.get(partition)?.followed !== followed) {
+      const requested = { leader, followed, isConfirmed: false };
+      this.#requested.set(partition, requested);
+      this.#unsent.push([partition, requested]);
     }
     if (isNetworkIsolated) return "cutOff";
     return emptyFetchAt(routes, view, offset);
@@ -118,8 +118,10 @@ export class ZoneFetch {
   queryLeaders(): void {
     if (this.#unsent.length === 0) return;
     this.#sentMs = this.#parts.routes.nowMs();
-    for (const asked of Map.groupBy(this.#unsent, ([, { leader }]) => leader).values()) {
-      const call: Promise<void> = this.#ask(new Map(asked)).finally(() => this.#calls.delete(call));
+    for (const requested of Map.groupBy(this.#unsent, ([, { leader }]) => leader).values()) {
+      const call: Promise<void> = this.#query(new Map(requested)).finally(() =>
+        this.#calls.delete(call)
+      );
       this.#calls.add(call);
     }
     this.#unsent = [];
@@ -138,8 +140,8 @@ export class ZoneFetch {
 
   /** Whether the leader of that epoch has confirmed its high watermark since the request arrived. */
   isConfirmed(partition: string, leaderEpoch: number): boolean {
-    const asked = this.#asked.get(partition);
-    return asked?.followed.number === leaderEpoch && asked.isConfirmed;
+    const requested = this.#requested.get(partition);
+    return requested?.followed.number === leaderEpoch && requested.isConfirmed;
   }
 
   /** Adds the response's record bytes to the zone traffic metrics. */
@@ -152,16 +154,16 @@ export class ZoneFetch {
   }
 
   /** Sends one RPC to one leader. Never rejects. */
-  async #ask(partitions: ReadonlyMap<string, PendingWatermark>): Promise<void> {
+  async #query(partitions: ReadonlyMap<string, PendingWatermark>): Promise<void> {
     const { routes } = this.#parts;
     for (const { followed } of partitions.values()) followed.pendingCalls++;
     const ends = await findEndOffsets(routes, partitions.keys());
-    for (const [partition, asked] of partitions) {
-      const { followed } = asked, told = ends.get(partition);
+    for (const [partition, requested] of partitions) {
+      const { followed } = requested, reported = ends.get(partition);
       followed.pendingCalls--;
-      if (told?.segment === followed.number && told.mayBeEnd) {
-        followed.onConfirmed({ highWatermark: told.next, transactions: told.transactions });
-        asked.isConfirmed = true;
+      if (reported?.segment === followed.number && reported.mayBeEnd) {
+        followed.onConfirmed({ highWatermark: reported.next, transactions: reported.transactions });
+        requested.isConfirmed = true;
       } else followed.onUnconfirmed(routes.nowMs());
     }
   }

@@ -50,14 +50,16 @@ export class FollowedSegment {
 
   /** Records watermarks from the segment's leader. Stale values are ignored. */
   learn({ highWatermark, transactions }: Watermarks): void {
-    const told = { highWatermark, transactions };
-    if (this.#committed === null || !isBefore(told, this.#committed)) this.#committed = told;
+    const reported = { highWatermark, transactions };
+    if (this.#committed === null || !isBefore(reported, this.#committed)) {
+      this.#committed = reported;
+    }
   }
 
   /** Returns the view with the latest known watermarks. The local replica may lag behind them. */
   extend(view: PartitionView): PartitionView {
-    const told = this.#committed;
-    return told === null || isBefore(told, view) ? view : { ...view, ...told };
+    const reported = this.#committed;
+    return reported === null || isBefore(reported, view) ? view : { ...view, ...reported };
   }
 
   /**

@@ -8,7 +8,7 @@ const endAt = (highWatermark: number, firstUnstableOffset: number | null) => (
   { highWatermark, transactions: { ...NO_TRANSACTIONS, firstUnstableOffset } }
 );
 
-Deno.test("FollowedSegment keeps the latest end with its own transactions", () => {
+Deno.test("FollowedSegment retains the latest high watermark with its matching transaction state", () => {
   const followed = new FollowedSegment(1);
   followed.learn(endAt(9, 6));
   followed.learn(endAt(5, null));
@@ -18,7 +18,7 @@ Deno.test("FollowedSegment keeps the latest end with its own transactions", () =
   assert.deepEqual(followed.committed, endAt(9, 7));
 });
 
-Deno.test("FollowedSegments forgets what it knew of a segment at its seal", () => {
+Deno.test("FollowedSegments drops a segment's state when it is sealed", () => {
   const segments = [{ number: 1, count: null }];
   const partition = fake<PartitionInfo>({ segments });
   const all = new FollowedSegments();
@@ -28,11 +28,11 @@ Deno.test("FollowedSegments forgets what it knew of a segment at its seal", () =
   assert.equal(all.of(partition).committed, null);
 });
 
-Deno.test("FollowedSegment.lagMs() starts again only when the replica has advanced", () => {
+Deno.test("FollowedSegment.lagMs() resets only when the replica has advanced", () => {
   const followed = new FollowedSegment(1);
   assert.equal(followed.lagMs({ offset: 5, localEnd: 5, nowMs: 100 }), 0);
   assert.equal(followed.lagMs({ offset: 8, localEnd: 5, nowMs: 300 }), 200);
-  // The log has accepted the entry, and its disk hangs.
+  // The log has accepted the message, but its disk is stalled.
   assert.equal(followed.lagMs({ offset: 5, localEnd: 9, nowMs: 400 }), 300);
   assert.equal(followed.lagMs({ offset: 9, localEnd: 9, nowMs: 500 }), 0);
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ForwardedRequests } from "./routes.ts";
 
-Deno.test("ForwardedRequests.drained() resolves when the last call to the node has ended", async () => {
+Deno.test("ForwardedRequests.drained() resolves when the last request to the node has completed", async () => {
   const asks = new ForwardedRequests();
   const over: number[] = [];
   const wait = (node: number) => asks.drained(node).then(() => over.push(node));

@@ -39,7 +39,7 @@ import type { LocatedMessages, RequestedMessages } from "../cache/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 /** Minimum size of records that are sent without copying, in bytes. Below it, a copy is cheaper than an extra write. */
-const LONG_READ_BYTES = 32 * 1024;
+const LARGE_READ_BYTES = 32 * 1024;
 
 /** Appends messages atomically to an open segment that the receiver leads. */
 export interface AppendRequest {
@@ -110,10 +110,10 @@ const newRecords: Field<RecordBatch> = {
 
 /** Codec for a batch result: a base offset, an error, or a base offset with its log append time. */
 export const batchResult: Field<BatchResult> = {
-  write(writer, answer) {
-    if (typeof answer === "number") return void writer.u8(0).u64(answer);
-    if ("appendMs" in answer) return void writer.u8(2).u64(answer.offset).u64(answer.appendMs);
-    const { code, message } = rejectionOf(answer);
+  write(writer, result) {
+    if (typeof result === "number") return void writer.u8(0).u64(result);
+    if ("appendMs" in result) return void writer.u8(2).u64(result.offset).u64(result.appendMs);
+    const { code, message } = rejectionOf(result);
     writer.u8(1).u16(code).string(message);
   },
   read(reader) {
@@ -151,8 +151,8 @@ export const consumedEntries: Field<ConsumedEntries> = {
 };
 
 /**
- * Codec for a read limit. It clamps large values, so the caller needs further reads. ⛔ The clamp leaves a margin, because
- * the response's 32-bit count exceeds the limit if the first batch starts before the requested offset.
+ * Codec for a read limit. It clamps large values, so the caller needs further reads. ⛔ The clamp leaves a margin,
+ * because the response's 32-bit count exceeds the limit if the first batch starts before the requested offset.
  */
 const limit: Field<number> = mapped(u32, {
   from: (value: number) => Math.min(value, U32_MAX - 2 * BATCH_MESSAGES_MAX),
@@ -200,7 +200,7 @@ function writeEntries(
   { bytes, count, firstOffset, release = () => {}, headroomBefore }: LocatedMessages,
 ): Reply {
   writer.u64(firstOffset).u32(count);
-  if (bytes.length >= LONG_READ_BYTES) {
+  if (bytes.length >= LARGE_READ_BYTES) {
     return { head: writer.view, rest: bytes, release, headroomBefore };
   }
   writer.raw(bytes);
@@ -214,7 +214,7 @@ function readEntries(reader: ByteReader): LocatedMessages {
 }
 
 /** Whether a read may block on the bucket. */
-export interface Patience {
+export interface BlockingMode {
   /** If true, the read throws `WouldBlockError`, and the records load in the background. Default: false. */
   isNonBlocking?: boolean | undefined;
 }

@@ -254,7 +254,7 @@ export class Routes {
     return attempt(segment, timeoutMs).then<T | Other, T | Other>((done) => {
       this.forwarded.end(segment.leader);
       if (done === null) return otherwise();
-      this.#hopeless(isRead).delete(segment);
+      this.#unavailableFor(isRead).delete(segment);
       return done;
     }, (error) => {
       this.forwarded.end(segment.leader);
@@ -269,7 +269,7 @@ export class Routes {
     for (let failures = 1;; failures++) {
       const now = this.partitionNow(partition);
       if (last !== null && now && openSegmentOf(now) === last) {
-        const sinceMs = this.#clock.nowMs() - (this.#hopeless(isRead).get(last) ?? -Infinity);
+        const sinceMs = this.#clock.nowMs() - (this.#unavailableFor(isRead).get(last) ?? -Infinity);
         if (sinceMs < UNAVAILABLE_FOR_MS || !this.#mayHaveMajority(last)) {
           throw unavailable(
             partition,
@@ -282,7 +282,7 @@ export class Routes {
       const segment = openSegmentOf(await this.mustFindPartition(partition));
       const timeoutMs = deadlineMs - this.#clock.nowMs();
       if (timeoutMs <= 0) {
-        this.#hopeless(isRead).set(segment, this.#unavailable.lastMs = this.#clock.nowMs());
+        this.#unavailableFor(isRead).set(segment, this.#unavailable.lastMs = this.#clock.nowMs());
         throw unavailable(
           partition,
           segment,
@@ -295,7 +295,7 @@ export class Routes {
     }
   }
 
-  #hopeless(isRead: boolean): WeakMap<SegmentInfo, number> {
+  #unavailableFor(isRead: boolean): WeakMap<SegmentInfo, number> {
     return isRead ? this.#unavailable.reads : this.#unavailable.writes;
   }
 
@@ -327,10 +327,10 @@ export class Routes {
   #mayHaveMajority({ replicas }: SegmentInfo): boolean {
     const sinceMs = this.#clock.nowMs() - REQUEST_TIMEOUT_MS;
     if (this.#startMs > sinceMs) return true; // just started, so contact times are incomplete
-    const heard = replicas.filter((id) =>
+    const reachable = replicas.filter((id) =>
       id === this.nodeId || this.peers.lastContactMs(id) > sinceMs
     );
-    return heard.length > replicas.length / 2;
+    return reachable.length > replicas.length / 2;
   }
 
   /**

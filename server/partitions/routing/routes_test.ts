@@ -7,7 +7,7 @@ import type { Metadata, PartitionInfo, SegmentInfo } from "../../metadata/mod.ts
 import { CallTooLargeError, ConnectionLostError, PeerUnavailableError } from "../../rpc/mod.ts";
 import { Routes, type RoutesParts } from "./routes.ts";
 
-/** Routes of a node that knows one partition, which node 2 leads. */
+/** The routes of a node with one partition in metadata, which node 2 leads. */
 function setUp() {
   const clock = new SimClock();
   const open = fake<SegmentInfo>({ number: 1, leader: 2, replicas: [1, 2, 3], count: null });
@@ -45,7 +45,7 @@ function setUp() {
 const lost = new ConnectionLostError("it broke");
 const isNotServing = new PeerUnavailableError("it is away");
 
-Deno.test("Routes.callLeader() repeats only reads after a lost reply", async () => {
+Deno.test("Routes.callLeader() retries only reads after a lost response", async () => {
   const { clock, routes } = setUp();
   let asked = 0;
   const attempt = () => ++asked === 1 ? Promise.reject(lost) : Promise.resolve("read");
@@ -56,22 +56,22 @@ Deno.test("Routes.callLeader() repeats only reads after a lost reply", async () 
   assert.equal(asked, 1);
 });
 
-Deno.test("Routes.callLeader() says when a write was certainly not done", async () => {
+Deno.test("Routes.callLeader() reports when a write is known to have had no effect", async () => {
   const { clock, routes } = setUp();
   const attempt = () => Promise.reject(isNotServing);
   const isUnavailable = (pattern: RegExp) => (error: unknown) =>
     error instanceof UnavailableError && pattern.test(error.message);
   await assert.rejects(
     clock.settle(routes.callLeader("t", attempt)),
-    isUnavailable(/^node 2, which leads segment 1 of t, did not take it .* Nothing was done$/),
+    isUnavailable(/^node 2, the leader of segment 1 of t, did not accept .* was not applied/),
   );
   await assert.rejects(
     clock.settle(routes.callLeader("t", attempt, { isRead: true })),
-    isUnavailable(/did not answer within 5000 ms.*majority\?/),
+    isUnavailable(/did not respond within 5000 ms.*majority/),
   );
 });
 
-Deno.test("Routes.callLeader() doesn't repeat what is too long for any node", async () => {
+Deno.test("Routes.callLeader() doesn't retry a request that is too large for any node", async () => {
   const { clock, routes } = setUp();
   let asked = 0;
   const attempt = () => (asked++, Promise.reject(new CallTooLargeError("19 MiB")));
@@ -79,7 +79,7 @@ Deno.test("Routes.callLeader() doesn't repeat what is too long for any node", as
   assert.equal(asked, 1);
 });
 
-Deno.test("Routes.callLeader() asks a disconnected leader once, and again when it is connected", async () => {
+Deno.test("Routes.callLeader() calls a disconnected leader once, and again when it reconnects", async () => {
   const { away, clock, routes } = setUp();
   const node = Promise.withResolvers<void>();
   away.returned = node.promise;
@@ -98,7 +98,7 @@ Deno.test("Routes.callLeader() asks a disconnected leader once, and again when i
   assert.equal(asked, 2);
 });
 
-Deno.test("Routes.callLeader() counts each call as forwarded until its reply", async () => {
+Deno.test("Routes.callLeader() counts each request as forwarded until its response", async () => {
   const { clock, routes } = setUp();
   let isOver = false;
   const answered = Promise.withResolvers<string>();
@@ -113,7 +113,7 @@ Deno.test("Routes.callLeader() counts each call as forwarded until its reply", a
   assert.equal(isOver, true);
 });
 
-Deno.test("Routes.callLeader() fails at once after others have waited in vain, until a call succeeds", async () => {
+Deno.test("Routes.callLeader() fails fast after other requests have timed out, until one succeeds", async () => {
   const { clock, routes } = setUp();
   let isThere = false;
   const ask = async () => {
@@ -135,7 +135,7 @@ Deno.test("Routes.callLeader() fails at once after others have waited in vain, u
   assert.deepEqual(await ask(), ["UnavailableError", 5], "it may be another story by now");
 });
 
-Deno.test("Routes.callLeader() fails at once if a majority of replicas is silent, except after a start", async () => {
+Deno.test("Routes.callLeader() fails fast if a majority of replicas is unresponsive, except at startup", async () => {
   const { clock, routes, silent } = setUp();
   const waitedMs = async (isRead: boolean) => {
     const startMs = clock.nowMs();

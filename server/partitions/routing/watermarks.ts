@@ -11,13 +11,13 @@ import {
   type SegmentInfo,
 } from "../../metadata/mod.ts";
 import { inheritedTransactions, type Segments } from "../../replication/mod.ts";
-import type { Isolation, Patience, Watermarks } from "./messages.ts";
+import type { BlockingMode, Isolation, Watermarks } from "./messages.ts";
 
 /**
  * A snapshot of a partition's watermarks and transaction state. ⛔ Take it before the read. Retention or compaction may
  * remove the segments with the abort lists while the read still returns the aborted messages.
  */
-export interface PartitionView extends Watermarks, Patience {
+export interface PartitionView extends Watermarks, BlockingMode {
   readonly partition: PartitionInfo;
   readonly open: SegmentInfo;
   /** Aborted transactions in the sealed segments. */

@@ -1,5 +1,6 @@
 /**
- * The long poll for all protocols. It reads partitions, and reads them again on new data until the request is satisfied.
+ * The long poll for all protocols. It reads partitions, and reads them again on new data until the request is
+ * satisfied.
  *
  * @module
  */

@@ -4,10 +4,11 @@
  *
  * - Clients request metadata as soon as a connection breaks, just before the new leader is chosen. The response is
  *   therefore delayed until the failover completes.
- * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until it returns, the consumer can't add
- *   a moved partition, and its metadata request is queued behind it. All nodes therefore shorten these waits briefly.
- * - If one response both moves a partition and omits the old leader, librdkafka often discards the move and retries only
- *   after a second. The old leader therefore stays in the broker list briefly.
+ * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until it returns, the consumer can't
+ *   add a moved partition, and its metadata request is queued behind it. All nodes therefore shorten these waits
+ *   briefly.
+ * - If one response both moves a partition and omits the old leader, librdkafka often discards the move and retries
+ *   only after a second. The old leader therefore stays in the broker list briefly.
  *
  * @module
  */
@@ -23,7 +24,7 @@ import type { WatermarkWatcher } from "./watermark_watcher.ts";
  */
 export const SUCCESSOR_MS_MAX = 500;
 /** Interval at which a delayed request checks whether the old leader has reconnected, in milliseconds. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 /** Time for which a disconnected node stays in the broker list, in milliseconds. */
 export const LISTED_MS = 3000;
 
@@ -57,7 +58,7 @@ export class Takeovers {
       const leftMs = peers.disconnectedSinceMs(leader) + SUCCESSOR_MS_MAX - clock.nowMs();
       // A partition with a single replica can't fail over.
       if (leftMs === Infinity || leftMs < 1 || replicas.length === 1) return;
-      await metadata.changeOf(partition, Math.min(leftMs, LOOK_MS));
+      await metadata.changeOf(partition, Math.min(leftMs, POLL_MS));
     }
   }
 

@@ -4,7 +4,7 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SUCCESSOR_MS_MAX, Takeovers } from "./takeovers.ts";
 
-/** How long each question waits, one after the other. Node 1 leads, is lost right before them, and has no successor. */
+/** Returns how long sequential requests wait. Node 1 is the leader, fails just before them, and has no successor. */
 async function waitsMs(replicas: number[]): Promise<number[]> {
   const clock = new SimClock();
   const lostMs = clock.nowMs();
@@ -25,7 +25,7 @@ async function waitsMs(replicas: number[]): Promise<number[]> {
   return waits;
 }
 
-Deno.test("Takeovers.awaitSuccessor() waits only right after the loss, and not for the only replica", async () => {
+Deno.test("Takeovers.awaitSuccessor() waits only just after the failure, and not for a sole replica", async () => {
   assert.deepEqual(await waitsMs([1, 2, 3]), [SUCCESSOR_MS_MAX, 0]);
   assert.deepEqual(await waitsMs([1]), [0, 0]);
 });

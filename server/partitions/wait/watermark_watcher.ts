@@ -127,7 +127,7 @@ export class WatermarkWatcher {
   /** The watched partitions for `read_committed` and `read_uncommitted`, respectively. */
   readonly #committed: Map<string, WatchedPartition> = new Map();
   readonly #uncommitted: Map<string, WatchedPartition> = new Map();
-  #asks = 0;
+  #pendingPolls = 0;
   #shortWaitsUntilMs = -Infinity;
   #isClosed = false;
   readonly metrics: Metrics = [
@@ -137,7 +137,7 @@ export class WatermarkWatcher {
       advice: "At the limit, consumers receive new messages up to one second late. " +
         "Add nodes to the zone, or have some consumers fetch from the leaders",
       max: REMOTE_POLLS_MAX,
-      use: () => ({ used: this.#asks }),
+      use: () => ({ used: this.#pendingPolls }),
     },
   ];
 
@@ -165,7 +165,7 @@ export class WatermarkWatcher {
 
   /** Like {@link wait}, for the first of several partitions. */
   waitForAny(
-    places: readonly DataWaitTarget[],
+    targets: readonly DataWaitTarget[],
     timeoutMs: number,
     options?: DataWaitOptions,
   ): WatermarkWait {
@@ -174,7 +174,7 @@ export class WatermarkWatcher {
       wait.isLast = true;
       timeoutMs = Math.min(timeoutMs, POST_FAILOVER_WAIT_MS);
     }
-    for (const { isUncommitted = false, partition, offset } of places) {
+    for (const { isUncommitted = false, partition, offset } of targets) {
       if (!wait.hasEnded) wait.add(this.#watch(partition, isUncommitted), offset);
     }
     if (this.#isClosed) wait.cancel();
@@ -229,7 +229,7 @@ export class WatermarkWatcher {
    * Reports the readable end offset of a partition that this node leads. Called on every commit, so it must be cheap
    * when no fetch is waiting.
    */
-  grown(partition: string, end: number, lastStableOffset: number = end): void {
+  onNewData(partition: string, end: number, lastStableOffset: number = end): void {
     if (this.#uncommitted.size > 0) this.#uncommitted.get(partition)?.advance(end);
     if (this.#committed.size > 0) {
       this.#committed.get(partition)?.advance(Math.min(end, lastStableOffset));
@@ -252,7 +252,7 @@ export class WatermarkWatcher {
       change ??= this.#routes.changeOf(partition, REMOTE_POLL_MS).then(() => {
         change = null;
       });
-      await Promise.race([this.#news(partition, { segment, watched, change }), change])
+      await Promise.race([this.#awaitNewData(partition, { segment, watched, change }), change])
         .catch(() => this.#routes.changeOf(partition, RETRY_MS));
     }
     watched.wakeAll();
@@ -261,7 +261,7 @@ export class WatermarkWatcher {
   }
 
   /** Gets the high watermark from the leader and waits for it to advance. `change` resolves on a metadata change. */
-  async #news(
+  async #awaitNewData(
     partition: string,
     { change, segment, watched }: {
       change: Promise<void>;
@@ -282,19 +282,19 @@ export class WatermarkWatcher {
       // ⛔ Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
       // fetches, which then retry and report the error.
       if (!led.writer.hasLease) return watched.wakeAll();
-      this.grown(partition, led.readableEndOffset, led.lastStableOffset);
+      this.onNewData(partition, led.readableEndOffset, led.lastStableOffset);
       return await change; // the writer reports new data in the meantime
     }
-    if (this.#asks < REMOTE_POLLS_MAX) {
-      return await this.#ask(partition, { segment, watched, waitMs: REMOTE_POLL_MS });
+    if (this.#pendingPolls < REMOTE_POLLS_MAX) {
+      return await this.#pollLeader(partition, { segment, watched, waitMs: REMOTE_POLL_MS });
     }
     const { end } = watched;
-    await this.#ask(partition, { segment, watched, waitMs: 0 });
+    await this.#pollLeader(partition, { segment, watched, waitMs: 0 });
     if (watched.end === end) await this.#routes.changeOf(partition, POLL_MS);
   }
 
   /** Sends one long poll to the segment's leader. */
-  async #ask(
+  async #pollLeader(
     partition: string,
     { segment, watched, waitMs }: {
       segment: SegmentInfo;
@@ -317,16 +317,16 @@ export class WatermarkWatcher {
     const request = { partition, segment: segment.number, ...nothing, waitMs };
     const timeoutMs = waitMs + REQUEST_TIMEOUT_MS;
     const isWaiting = waitMs > 0;
-    if (isWaiting) this.#asks++;
-    let reply: OpenSegmentRecords | null;
+    if (isWaiting) this.#pendingPolls++;
+    let response: OpenSegmentRecords | null;
     try {
-      reply = await LEADER_READ_RPC.readOpen.call(peers, segment.leader, request, { timeoutMs });
+      response = await LEADER_READ_RPC.readOpen.call(peers, segment.leader, request, { timeoutMs });
     } finally {
-      if (isWaiting) this.#asks--;
+      if (isWaiting) this.#pendingPolls--;
     }
-    if (reply === null) return await this.#routes.changeOf(partition, RETRY_MS);
-    followed.learn(reply);
-    watched.advance(visibleEndOffsetOf(reply, watched));
+    if (response === null) return await this.#routes.changeOf(partition, RETRY_MS);
+    followed.learn(response);
+    watched.advance(visibleEndOffsetOf(response, watched));
   }
 }
 

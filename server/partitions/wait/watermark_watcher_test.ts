@@ -18,10 +18,10 @@ class Bench {
   readonly clock = new SimClock();
   readonly waiters = new PartitionWaiters(this.clock);
   readonly partitions: Map<string, PartitionInfo> = new Map();
-  /** Offset after the leader's last entry. */
+  /** The leader's high watermark. */
   readonly ends: Map<string, number> = new Map();
   isNetworkIsolated = false;
-  /** Calls that wait at node 2: now, and the most at one time. */
+  /** Number of requests waiting on node 2: current and peak. */
   waiting = 0;
   mostWaiting = 0;
   readonly watermarkWatcher: WatermarkWatcher;
@@ -66,12 +66,12 @@ class Bench {
       this.waiting--;
     }
     const nothing = { bytes: new Uint8Array(0), count: 0, firstOffset: 0 };
-    const reply = readOpenResponse.encode({
+    const response = readOpenResponse.encode({
       highWatermark: this.ends.get(partition)!,
       transactions: NO_TRANSACTIONS,
       ...nothing,
     });
-    return reply as Uint8Array;
+    return response as Uint8Array;
   }
 }
 
@@ -81,7 +81,7 @@ function isDone(wait: WatermarkWait): () => boolean {
   return () => isDone;
 }
 
-Deno.test("WatermarkWatcher.wait() ignores the known end of another segment", async () => {
+Deno.test("WatermarkWatcher.wait() ignores the cached end offset of another segment", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 1000 });
   const old = isDone(bench.watermarkWatcher.wait("t", 1000, 30_000));
@@ -90,12 +90,12 @@ Deno.test("WatermarkWatcher.wait() ignores the known end of another segment", as
   const fresh = isDone(bench.watermarkWatcher.wait("t", 0, 30_000));
   await bench.clock.runFor(10);
   assert.deepEqual([old(), fresh()], [true, false]);
-  bench.watermarkWatcher.grown("t", 1);
+  bench.watermarkWatcher.onNewData("t", 1);
   await bench.clock.runFor(1);
   assert.equal(fresh(), true);
 });
 
-Deno.test("WatermarkWatcher wakes all waits when the leader has no lease", async () => {
+Deno.test("WatermarkWatcher wakes all waiters when the leader has no lease", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
   const done = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
@@ -106,39 +106,41 @@ Deno.test("WatermarkWatcher wakes all waits when the leader has no lease", async
   assert.equal(done(), true);
 });
 
-Deno.test("WatermarkWatcher.waitForAny() ends when one of the partitions grows, also if it is named twice", async () => {
+Deno.test("WatermarkWatcher.waitForAny() resolves when any partition has new data, even if it is listed twice", async () => {
   const bench = new Bench();
   for (const partition of ["t", "u"]) bench.make(partition, { leader: HERE, end: 5 });
-  const places = [{ partition: "u", offset: 5 }, { partition: "t", offset: 5 }];
+  const targets = [{ partition: "u", offset: 5 }, { partition: "t", offset: 5 }];
   const wait = bench.watermarkWatcher.waitForAny(
-    [...places, { partition: "t", offset: 9 }],
+    [...targets, { partition: "t", offset: 9 }],
     30_000,
   );
   const done = isDone(wait);
   await bench.clock.runFor(10);
   assert.equal(done(), false);
-  bench.watermarkWatcher.grown("t", 6);
+  bench.watermarkWatcher.onNewData("t", 6);
   await bench.clock.runFor(1);
   assert.equal(done(), true);
   assert.equal(bench.watermarkWatcher.size, 0);
 });
 
-Deno.test("WatermarkWatcher knows what a partition has grown while nobody waited", async () => {
+Deno.test("WatermarkWatcher detects data that arrived while there were no waiters", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
   bench.watermarkWatcher.wait("t", 5, 30_000).cancel();
   const first = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
   await bench.clock.runFor(10);
-  bench.watermarkWatcher.grown("t", 6);
+  bench.watermarkWatcher.onNewData("t", 6);
   await bench.clock.runFor(10);
   assert.equal(first(), true);
-  bench.watermarkWatcher.grown("t", 7);
-  const [known, news] = [6, 7].map((at) => isDone(bench.watermarkWatcher.wait("t", at, 30_000)));
+  bench.watermarkWatcher.onNewData("t", 7);
+  const [known, awaitNewData] = [6, 7].map((at) =>
+    isDone(bench.watermarkWatcher.wait("t", at, 30_000))
+  );
   await bench.clock.runFor(1);
-  assert.deepEqual([known!(), news!()], [true, false]);
+  assert.deepEqual([known!(), awaitNewData!()], [true, false]);
 });
 
-Deno.test("WatermarkWatcher wakes a wait that begins after the leader has lost its lease", async () => {
+Deno.test("WatermarkWatcher wakes a waiter that starts after the leader has lost its lease", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
   const first = bench.watermarkWatcher.wait("t", 5, 30_000);
@@ -150,7 +152,7 @@ Deno.test("WatermarkWatcher wakes a wait that begins after the leader has lost i
   assert.equal(done(), true);
 });
 
-Deno.test("WatermarkWatcher limits its waiting calls, and polls for the other partitions", async () => {
+Deno.test("WatermarkWatcher limits its pending requests, and polls for the other partitions", async () => {
   const bench = new Bench();
   const waits: (() => boolean)[] = [];
   for (let i = 0; i < REMOTE_POLLS_MAX + 100; i++) {

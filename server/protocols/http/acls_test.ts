@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
-import { PATIENT } from "../../../tests/helpers/client/mod.ts";
+import { LONG_TIMEOUT } from "../../../tests/helpers/client/mod.ts";
 import { keyedBatch } from "../../../tests/helpers/records/mod.ts";
 import { startTestNode } from "../../../tests/helpers/test_node.ts";
 import type { Operation, Resource } from "../../common/mod.ts";
 
 const PASSWORD = "a good password";
 
-/** A node with the topics `open` and `hidden`, and users with these rights, such as "read topic open". */
+/** Starts a node with the topics `open` and `hidden`, and users with the given ACLs, such as "read topic open". */
 async function setUp(users: Record<string, string[]>) {
   const running = await startTestNode();
   const { broker } = running.node;
   for (const topic of ["open", "hidden"]) await broker.register(topic);
-  for (const [user, rights] of Object.entries(users)) {
+  for (const [user, acls] of Object.entries(users)) {
     await broker.users.put(user, { password: PASSWORD });
-    const add = rights.map((text) => {
+    const add = acls.map((text) => {
       const [operation, resource, name = ""] = text.split(" ") as [Operation, Resource, string?];
       return { operation, resource, name, isPrefix: false };
     });
@@ -36,7 +36,7 @@ async function setUp(users: Record<string, string[]>) {
   return { ...running, ask, broker };
 }
 
-Deno.test("Each user has its own Idempotency-Keys", async () => {
+Deno.test("Idempotency keys are scoped to the user", async () => {
   await using node = await setUp({ east: ["write topic open"], west: ["write topic open"] });
   const offsets = [];
   for (
@@ -50,7 +50,7 @@ Deno.test("Each user has its own Idempotency-Keys", async () => {
   assert.deepEqual(offsets, [0, 1, 0, 1]);
 });
 
-Deno.test("A request that has changed something isn't refused, and one that is refused has changed nothing", async (t) => {
+Deno.test("A request is either denied without side effects, or applied and reported as successful", async (t) => {
   await using node = await setUp({
     maker: ["create topic new", "alter group q", "read topic open"],
     admin: ["alter cluster"],
@@ -68,10 +68,10 @@ Deno.test("A request that has changed something isn't refused, and one that is r
     });
     assert.deepEqual([status, await node.broker.queues.explicitSettings("q")], [403, {}]);
   });
-  await t.step("the caller's own rights", async () => {
+  await t.step("the caller's own ACLs", async () => {
     const remove = [{ operation: "alter", resource: "cluster", name: "" }];
-    const { json, status } = await node.ask("other", "POST /users/other/rights", { remove });
-    assert.deepEqual([status, json.rights], [200, []]);
+    const { json, status } = await node.ask("other", "POST /users/other/acls", { remove });
+    assert.deepEqual([status, json.acls], [200, []]);
   });
   await t.step("the caller's own password", async () => {
     assert.equal(
@@ -81,7 +81,7 @@ Deno.test("A request that has changed something isn't refused, and one that is r
   });
 });
 
-Deno.test("A group's lag counts only the topics that the caller may see", async () => {
+Deno.test("A group's lag includes only the topics that the caller may describe", async () => {
   await using node = await setUp({
     admin: ["alter cluster"],
     guest: ["describe group g", "describe topic open"],
@@ -98,7 +98,7 @@ Deno.test("A group's lag counts only the topics that the caller may see", async 
   assert.deepEqual([await lagFor("admin"), await lagFor("guest")], [3, 1]);
 });
 
-Deno.test("The routes for batches and offsets need Kafka's ACLs, and reveal no topic", async () => {
+Deno.test("The batch and offset routes require the same ACLs as Kafka and don't reveal topics", async () => {
   const users = {
     writer: ["write topic open", "write topic new"],
     reader: ["read topic open", "read group g"],
@@ -148,7 +148,7 @@ Deno.test("The routes for batches and offsets need Kafka's ACLs, and reveal no t
 
 Deno.test("A commit with an unknown partition commits nothing", async () => {
   await using node = await setUp({});
-  await using client = await WalrusClient.connect(node.address, PATIENT);
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   const offsets = [0, 1].map((partition) => ({ partition, offset: 0 }));
   const commit = client.http("POST /v1/groups/g/offsets", { topic: "open", offsets });
   await assert.rejects(commit, /unknown topic open\/1/);

@@ -70,8 +70,8 @@ export function makeApp(parts: HttpParts): App {
       const mustLogIn = access.mustLogIn && !isPublic;
       const isOpen = access.user === null && !mustLogIn && !isLogin;
       const loginOrigin = isLogin ? request.headers.get("origin") : loginOriginOf(request);
-      const refusal = rejectionOf(request, { isOpen, loginOrigin, ...parts.names() });
-      if (refusal !== null || !mustLogIn || !NEEDS_LOGIN.test(path)) return refusal;
+      const rejection = rejectionOf(request, { isOpen, loginOrigin, ...parts.names() });
+      if (rejection !== null || !mustLogIn || !NEEDS_LOGIN.test(path)) return rejection;
       return new UnauthenticatedError("authentication required: use curl -u NAME:PASSWORD");
     } catch (error) {
       return error;
@@ -91,12 +91,12 @@ export function makeApp(parts: HttpParts): App {
     const { req } = context;
     // ⛔ Read the body only on protected paths, because unauthenticated clients can request all others.
     const isServed = NEEDS_LOGIN.test(req.path);
-    const refusal = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
-      refusalOfLines(req) ??
+    const rejection = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
+      rejectionOfLines(req) ??
       (isServed ? await rejectionOfJson(req) : null);
-    if (refusal === null && isServed) await admitMemory(context);
-    if (refusal === null) await next();
-    else context.res = failureResponse(refusal, context);
+    if (rejection === null && isServed) await admitMemory(context);
+    if (rejection === null) await next();
+    else context.res = failureResponse(rejection, context);
     for (const [name, value] of Object.entries(HEADERS)) {
       // Avoid `context.header`, which creates a new response.
       if (!context.res.headers.has(name)) context.res.headers.set(name, value);
@@ -171,7 +171,7 @@ function rejectionOfEncoding(request: HonoRequest): HttpError | null {
 }
 
 /** ⛔ Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust memory. */
-function refusalOfLines(request: HonoRequest): HttpError | null {
+function rejectionOfLines(request: HonoRequest): HttpError | null {
   const hasLines = request.raw.body !== null &&
     mediaTypeOf(request.header("content-type")) === LINES_TYPE;
   if (!hasLines || TAKES_LINES.test(request.path)) return null;

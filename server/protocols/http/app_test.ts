@@ -13,7 +13,7 @@ import { RealClock } from "../../../world/real/mod.ts";
 import { makeApp } from "./app.ts";
 import type { AppEnv } from "./routes.ts";
 
-Deno.test("makeApp() makes the OpenAPI document once, however often strangers ask for it", async () => {
+Deno.test("makeApp() generates the OpenAPI document only once for unauthenticated requests", async () => {
   const parts = {
     loadConsole: null,
     names: () => ({ ownNames: [], isLocal: false }),
@@ -27,13 +27,13 @@ Deno.test("makeApp() makes the OpenAPI document once, however often strangers as
   };
   const env = { session: { client: { access: testAccess({}, { mustLogIn: true }) } } };
   for (let i = 0; i < 3; i++) {
-    const answer = await app.request("/openapi.json", {}, fake<AppEnv["Bindings"]>(env));
-    assert.equal((await answer.json()).openapi, "3.1.0");
+    const response = await app.request("/openapi.json", {}, fake<AppEnv["Bindings"]>(env));
+    assert.equal((await response.json()).openapi, "3.1.0");
   }
   assert.equal(made, 1);
 });
 
-Deno.test("makeApp() lets people log in behind a proxy also where everybody may do something", async () => {
+Deno.test("makeApp() allows login behind a proxy when anonymous access is enabled", async () => {
   const names = () => ({ ownNames: [], isLocal: false });
   const parts = { loadConsole: null, names };
   const app = makeApp(fake<Parameters<typeof makeApp>[0]>(parts));
@@ -49,14 +49,14 @@ Deno.test("makeApp() lets people log in behind a proxy also where everybody may 
   const ask = async (path: string, body: unknown) => {
     const headers = { "content-type": "application/json", origin: "http://console.example.com" };
     const request = { method: "POST", headers, body: JSON.stringify(body) };
-    const answer = await app.request(`http://10.0.0.7:8080${path}`, request, env);
-    return (await answer.json()).code;
+    const response = await app.request(`http://10.0.0.7:8080${path}`, request, env);
+    return (await response.json()).code;
   };
   assert.equal(await ask("/v1/topics", { name: "t" }), "foreignOrigin");
   assert.equal(await ask("/v1/session", { name: "carol", password: "x" }), "unauthenticated");
 });
 
-Deno.test("makeApp() gives metrics without a login only if the node was started so, and not to borrowed names", async () => {
+Deno.test("makeApp() serves unauthenticated metrics only if configured, and only for the node's own host names", async () => {
   const access = testAccess({}, { mustLogIn: true });
   const clock = new RealClock();
   const client = {

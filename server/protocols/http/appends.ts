@@ -189,11 +189,11 @@ export async function appendLines(
     const cause = error instanceof RangeError
       ? new TooLargeError(`a line exceeds ${parts.maxFrameBytes} bytes`)
       : error;
-    const { place: { count }, storedBehind } = appender;
+    const { position: { count }, storedBehind } = appender;
     const more = storedBehind === 0 ? "" : `, and ${storedBehind} after it`;
     throw explained(cause, `${count} lines were stored before the error${more}`);
   }
-  return appender.place;
+  return appender.position;
 }
 
 /** Accumulates the lines of one stream into batches and pipelines their appends. */
@@ -211,7 +211,7 @@ class LineAppender {
   /** Resolves when all batches sent so far have completed. */
   #counted: Promise<void> = Promise.resolve();
   /** The offset range of the lines that were stored before the first failure. */
-  place: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
+  position: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
   /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
   storedBehind = 0;
 
@@ -233,15 +233,15 @@ class LineAppender {
 
   async add(line: Uint8Array): Promise<void> {
     const withLine = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
-    if (this.#lines > 0 && withLine > this.#batchBytesMax) await this.#sendInTurn();
+    if (this.#lines > 0 && withLine > this.#batchBytesMax) await this.#sendInOrder();
     if (this.#failure !== null) throw this.#failure.error;
     const { clock } = this.#parts;
     // Lines that arrived in the same read are added before this callback runs.
     if (this.#lines === 0) clock.soon(() => this.#send());
-    const place = { offset: this.#lines++, timestampMs: Math.round(clock.wallMs()) };
-    this.#writer.addFields(place, [null, line]);
+    const position = { offset: this.#lines++, timestampMs: Math.round(clock.wallMs()) };
+    this.#writer.addFields(position, [null, line]);
     this.#bytes += line.length + LINE_END_BYTES;
-    if (this.#bytes >= LINES_BATCH_BYTES) await this.#sendInTurn();
+    if (this.#bytes >= LINES_BATCH_BYTES) await this.#sendInOrder();
   }
 
   /** Resolves when all lines are stored. */
@@ -252,7 +252,7 @@ class LineAppender {
   }
 
   /** Sends the current batch and waits until another batch may be in flight. */
-  async #sendInTurn(): Promise<void> {
+  async #sendInOrder(): Promise<void> {
     this.#send();
     while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
   }
@@ -271,10 +271,10 @@ class LineAppender {
         this.storedBehind += count;
         return;
       }
-      this.place = {
-        count: this.place.count + count,
+      this.position = {
+        count: this.position.count + count,
         partition: parsePartitionName(this.#partition).index,
-        firstOffset: this.place.firstOffset ?? offset,
+        firstOffset: this.position.firstOffset ?? offset,
         lastOffset: offset + count - 1,
       };
     }).catch((error) => {

@@ -9,7 +9,7 @@ import { decodeBatchHeader } from "../../records/mod.ts";
 import { appendLines, appendMessages } from "./appends.ts";
 import { HttpError } from "./problems.ts";
 
-Deno.test("appendLines() says how many lines were stored before one that was refused, and behind it", async () => {
+Deno.test("appendLines() reports how many lines were stored before and after a rejected one", async () => {
   const clock = new RealClock();
   const counts: number[] = [];
   const third = Promise.withResolvers<void>();
@@ -19,7 +19,7 @@ Deno.test("appendLines() says how many lines were stored before one that was ref
     counts.push(recordCount);
     if (counts.length === 2) {
       await third.promise;
-      // The disk has room for the shorter batch behind this one.
+      // The disk still has space for the smaller batch that follows.
       throw new DiskFullError("no room");
     }
     if (counts.length === 3) third.resolve();
@@ -50,7 +50,7 @@ Deno.test("appendLines() says how many lines were stored before one that was ref
   assert.deepEqual(counts, [2, 1, 1]);
 });
 
-Deno.test("appendLines() makes no batches that are larger than the topic takes", async () => {
+Deno.test("appendLines() keeps batches within the topic's size limit", async () => {
   const lengths: number[] = [];
   let end = 0;
   const append = async (_partition: string, batch: Uint8Array) => {
@@ -77,12 +77,12 @@ Deno.test("appendLines() makes no batches that are larger than the topic takes",
   assert.ok(Math.max(...lengths) <= 1000 && lengths.length < 30, lengths.join());
 });
 
-Deno.test("appendMessages() says whether other partitions have stored some of the messages", async () => {
+Deno.test("appendMessages() reports whether other partitions stored some of the messages", async () => {
   const failing = new Set<string>();
-  let refusal: Error = new UnavailableError("no leader");
+  let rejection: Error = new UnavailableError("no leader");
   const append = async (partition: string) => {
     await Promise.resolve();
-    if (failing.has(partition)) throw refusal;
+    if (failing.has(partition)) throw rejection;
     return 7;
   };
   const broker = fake<Broker>({
@@ -97,9 +97,9 @@ Deno.test("appendMessages() says whether other partitions have stored some of th
   assert.deepEqual((await send()).map(({ offset }) => offset), [7, 7, 8]);
   failing.add("logs/0");
   await assert.rejects(send(), { status: 504, message: /^stored 2 of 3 messages, .*no leader/ });
-  refusal = new HttpError(409, "idempotencyKeyReused", "the key was used before");
+  rejection = new HttpError(409, "idempotencyKeyReused", "the key was used before");
   await assert.rejects(send(), { status: 409, message: /used before: stored 2 of 3 messages$/ });
-  refusal = new UnavailableError("no leader");
+  rejection = new UnavailableError("no leader");
   failing.add("logs/1");
   await assert.rejects(send(), UnavailableError);
 });

@@ -19,8 +19,8 @@ import {
 import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../features/queues/mod.ts";
 import { mustFit, mustHaveValidHeaders } from "./appends.ts";
-import { pageBytes } from "./messages.ts";
 import type { HttpParts } from "./open_http.ts";
+import { ReadReservation } from "./read_reservation.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import {
   count,
@@ -130,21 +130,23 @@ export function batchRoutes(parts: HttpParts): App {
     return context.json({ partition, offset: await broker.openAppends().append(name, batch) }, 200);
   });
   app.openapi(fetchBatches, async (context) => {
-    const { client: { budgets, clock }, finishing } = context.env.session;
+    const { client, finishing } = context.env.session, { budgets, clock } = client;
     const { topic } = context.req.valid("param"), query = context.req.valid("query");
     const broker = context.var.access.broker(), ends = [finishing, context.req.raw.signal];
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
     let { topicId = null } = query;
-    const look = async () => {
-      const maxBytes = Math.min(query.maxBytes, pageBytes(budgets.responses));
+    const reservation = new ReadReservation(client, context.req.raw.signal);
+    const poll = async () => {
+      const maxBytes = reservation.reserve(query.maxBytes);
       const found = await readBatches(broker, { ...parts, maxBytes, offset, partition, topicId });
+      reservation.shrink(found.bytes.length);
       // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of the same name.
       ({ topicId } = found);
       const isSatisfied = found.nextOffset > offset;
       return { ...found, isSatisfied, isSome: false, places: [{ partition, offset }] };
     };
-    const { bytes, nextOffset } = await longPoll(look, {
+    const { bytes, nextOffset } = await longPoll(poll, {
       clock,
       waitMs,
       growth: (places, leftMs) => broker.growth(places, leftMs),
@@ -179,14 +181,16 @@ function checkHeaders(
 /** Reads until it finds a committed batch or reaches the end of the partition. Throws as `Broker.fetch` does. */
 async function readBatches(
   broker: Broker,
-  { partition, ...wanted }: WantedBatches & { partition: string; topicId: string | null },
+  { partition, ...options }: WantedBatches & { partition: string; topicId: string | null },
 ): Promise<CommittedBatches & { topicId: string }> {
-  const { maxBytes, decompression } = wanted;
-  for (let { offset, topicId } = wanted, reads = 1;; reads++) {
+  const { maxBytes, decompression } = options;
+  for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
     const found = await decompression.readInTurn(() => broker.fetch(partition, spec));
     const records = { firstOffset: offset, leaderEpoch: 0, ...found };
-    const batches = await committedBatchesOf(records, { ...wanted, offset }).finally(found.release);
+    const batches = await committedBatchesOf(records, { ...options, offset }).finally(
+      found.release,
+    );
     topicId = found.topicId!;
     const isOver = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
     if (isOver || batches.bytes.length > 0) return { ...batches, topicId };

@@ -71,8 +71,8 @@ export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
 async function servedFiles(files: ConsoleFiles): Promise<ReadonlyMap<string, ServedFile>> {
   const served = Object.entries(files).map(async ([name, packed]) => {
     const etag = `"${createHash("sha256").update(packed).digest("base64url")}"`;
-    const unpacked = new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"));
-    return [name, { etag, packed, plain: await new Response(unpacked).bytes() }] as const;
+    const decompressed = new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"));
+    return [name, { etag, packed, plain: await new Response(decompressed).bytes() }] as const;
   });
   return new Map(await Promise.all(served));
 }

@@ -7,7 +7,7 @@ const FILES = {
   "main.js": new Uint8Array(gzipSync("run()")),
 };
 
-Deno.test("The console's files are compressed for those who can read that", async () => {
+Deno.test("Console assets are compressed for clients that accept compression", async () => {
   const app = consoleRoutes(() => Promise.resolve(FILES));
   const plain = await app.request("/");
   assert.equal(new TextDecoder().decode(await plain.bytes()), "<!DOCTYPE html>");
@@ -16,7 +16,7 @@ Deno.test("The console's files are compressed for those who can read that", asyn
   assert.deepEqual(await packed.bytes(), FILES["main.js"]);
 });
 
-Deno.test("The console's files are sent again only if they have changed", async () => {
+Deno.test("Console assets are resent only if they have changed", async () => {
   const app = consoleRoutes(() => Promise.resolve(FILES));
   const etag = (await app.request("/main.js")).headers.get("etag")!;
   const headers = { "if-none-match": etag };
@@ -24,14 +24,14 @@ Deno.test("The console's files are sent again only if they have changed", async 
   assert.equal((await app.request("/", { headers })).status, 200);
 });
 
-Deno.test("The console's page may run only its own script", async () => {
+Deno.test("The console's content security policy allows only its own script", async () => {
   const app = consoleRoutes(() => Promise.resolve(FILES));
   const policy = (await app.request("/")).headers.get("content-security-policy")!;
   assert.match(policy, /default-src 'none'.*script-src 'self'/);
   assert.doesNotMatch(policy, /unsafe|\*|https?:/);
 });
 
-Deno.test("The console is built again for the next browser if that has failed", async () => {
+Deno.test("A failed console build is retried on the next request", async () => {
   let tries = 0;
   const app = consoleRoutes(() => {
     return ++tries === 1 ? Promise.reject(new Error("no bundler")) : Promise.resolve(FILES);

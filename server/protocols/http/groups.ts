@@ -48,7 +48,7 @@ export type Group = z.infer<typeof Group>;
 /** A group with its members and offsets. */
 export const GroupDetails = Group.extend({
   members: z.array(GroupMember),
-  positions: z.array(GroupOffset),
+  offsets: z.array(GroupOffset),
 }).openapi("GroupDetails");
 export type GroupDetails = z.infer<typeof GroupDetails>;
 
@@ -143,7 +143,7 @@ export function groupRoutes(): App {
   app.openapi(listGroups, async (context) => {
     const reports = await context.var.access.broker().groupReports();
     const page = pageOf(reports, ({ group }) => group, context.req.valid("query"));
-    return context.json({ ...page.place, groups: page.items.map(groupOf) }, 200);
+    return context.json({ ...page.paging, groups: page.items.map(groupOf) }, 200);
   });
   app.openapi(getGroup, async (context) => {
     const { group } = context.req.valid("param");
@@ -173,12 +173,12 @@ async function mustFind(broker: Broker, group: string): Promise<GroupReport> {
 
 function targetOf(reset: GroupReset): ResetTarget {
   const { dryRun: isDryRun = false, offset, partition = null, time, to = "end", topic } = reset;
-  const place = offset !== undefined
+  const target = offset !== undefined
     ? { offset }
     : time !== undefined
     ? { time: Date.parse(time) }
     : to;
-  return { topic, partition, to: place, isDryRun };
+  return { topic, partition, to: target, isDryRun };
 }
 
 function groupOf({ group: name, kind, lag, members, positions, state }: GroupReport): Group {
@@ -203,7 +203,7 @@ function detailsOf(report: GroupReport): GroupDetails {
     members: report.members.map((member) => (
       { ...member, partitions: partitions.get(member.id) ?? 0 }
     )),
-    positions: report.positions.map(({ committed_ms: committedMs, ...position }) => (
+    offsets: report.positions.map(({ committed_ms: committedMs, ...position }) => (
       { ...position, committedTime: committedMs === null ? null : timeText(committedMs) }
     )),
   };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { startTestNode } from "../../../tests/helpers/test_node.ts";
 
-Deno.test("/ready answers while a report hangs, and says why a node isn't ready", async () => {
+Deno.test("/ready responds while a status report hangs, and explains why the node isn't ready", async () => {
   await using started = await startTestNode();
   const { broker } = started.node;
   const get = async (path: string) => {

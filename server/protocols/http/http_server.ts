@@ -12,7 +12,7 @@ import { HttpError, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
 import type { ConnectionStream } from "./connection_stream.ts";
 import type { HttpSession, SessionServer } from "./http_session.ts";
-import { LongValues } from "./long_values.ts";
+import { LargeValues } from "./large_values.ts";
 import type { HttpParts } from "./open_http.ts";
 import type { App } from "./routes.ts";
 
@@ -24,7 +24,7 @@ const BYTES_TYPE = "application/octet-stream";
 const EVENT_STREAM = "text/event-stream";
 
 /** The shared abort reason of requests. Without it, each abort would create an error with a stack trace. */
-const GONE = Object.freeze(new DOMException("The request has ended.", "AbortError"));
+const REQUEST_ENDED = Object.freeze(new DOMException("The request has ended.", "AbortError"));
 
 /** Owns the node's `node:http` server and the application. Each `HttpSession` passes its stream to it. */
 export class HttpServer implements SessionServer {
@@ -44,7 +44,7 @@ export class HttpServer implements SessionServer {
     // These events cover all connections, so each listener first looks up the connection's guard.
     this.#server.addListener("clientError", (error, stream) => {
       const { guard } = this.#sessions.get(stream)!.client;
-      guard.wrap(() => this.#refuse(error, stream as ConnectionStream))();
+      guard.wrap(() => this.#reject(error, stream as ConnectionStream))();
     });
     this.#server.addListener("request", (request, response) => {
       const session = this.#sessions.get(request.socket)!;
@@ -58,14 +58,14 @@ export class HttpServer implements SessionServer {
     outgoing: ServerResponse,
   ): Promise<void> {
     const closed = session.begin(request, outgoing);
-    await session.inTurn(() => this.#answer(session, request, { outgoing, closed }), closed);
+    await session.inOrder(() => this.#respond(session, request, { outgoing, closed }), closed);
   }
 
   /** Responds to input that is not valid HTTP. */
-  #refuse(error: Error & { code?: string }, stream: ConnectionStream): void {
+  #reject(error: Error & { code?: string }, stream: ConnectionStream): void {
     if (!stream.writable) return void stream.destroy();
-    const isLong = error.code === "HPE_HEADER_OVERFLOW";
-    const problem = isLong
+    const isLarge = error.code === "HPE_HEADER_OVERFLOW";
+    const problem = isLarge
       ? new HttpError(
         431,
         "tooLarge",
@@ -87,31 +87,31 @@ export class HttpServer implements SessionServer {
     this.#server.emit("connection", session.stream);
   }
 
-  async #answer(
+  async #respond(
     session: HttpSession,
     incoming: IncomingMessage,
     { closed, outgoing }: { closed: Promise<void>; outgoing: ServerResponse },
   ): Promise<void> {
     const { guard } = session.client;
-    const gone = new AbortController();
+    const ended = new AbortController();
     const body = new RequestBody(incoming, session, bodyBytesMaxOf(incoming, this.#bodyBytesMax));
     // The connection may have closed while the request was queued.
     guard.detach(closed.then(() => {
-      gone.abort(GONE);
+      ended.abort(REQUEST_ENDED);
       body.abort();
     }));
-    const request = requestOf(incoming, { body: body.stream, signal: gone.signal });
-    const longValues = new LongValues(session.client.budgets.turns, gone.signal);
-    let answered: Response;
+    const request = requestOf(incoming, { body: body.stream, signal: ended.signal });
+    const largeValues = new LargeValues(session.client.budgets.turns, ended.signal);
+    let handled: Response;
     try {
-      answered = request instanceof HttpError
+      handled = request instanceof HttpError
         ? problemResponse(request)
-        : await this.#app.fetch(request, { session, longValues });
+        : await this.#app.fetch(request, { session, largeValues });
     } finally {
       // ⛔ Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
       guard.detach(closed.then(() => body.release()));
     }
-    const response = body.problem === null ? answered : problemResponse(body.problem);
+    const response = body.problem === null ? handled : problemResponse(body.problem);
     if (!incoming.complete) session.stream.mustLinger = true;
     if (!incoming.complete || session.finishing.aborted) outgoing.shouldKeepAlive = false;
     for (const [name, value] of response.headers) {
@@ -125,11 +125,11 @@ export class HttpServer implements SessionServer {
       return void outgoing.end();
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
-      return await sendEvents(response.body!, { longValues, outgoing, session });
+      return await sendEvents(response.body!, { largeValues, outgoing, session });
     }
     // All other bodies are already in memory, so Content-Length is known.
     const bytes = await response.bytes();
-    const parts = longValues.isEmpty ? [bytes] : await longValues.expand(bytes);
+    const parts = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
     const lengthBytes = parts.reduce((sum, { length }) => sum + length, 0);
     guard.detach(closed.then(session.admission.respond(lengthBytes)));
     // A trailing newline makes the output readable in a terminal.
@@ -143,24 +143,24 @@ export class HttpServer implements SessionServer {
 /** Streams events with backpressure, because there may be a thousand slow clients. */
 async function sendEvents(
   events: ReadableStream<Uint8Array>,
-  { longValues, outgoing, session }: {
-    longValues: LongValues;
+  { largeValues, outgoing, session }: {
+    largeValues: LargeValues;
     outgoing: ServerResponse;
     session: HttpSession;
   },
 ): Promise<void> {
   const { admission, client: { guard } } = session;
-  let onTaken = () => {};
-  outgoing.on("drain", guard.wrap(() => onTaken()));
-  outgoing.on("close", guard.wrap(() => onTaken()));
+  let onDrained = () => {};
+  outgoing.on("drain", guard.wrap(() => onDrained()));
+  outgoing.on("close", guard.wrap(() => onDrained()));
   outgoing.flushHeaders();
   // Release the reservation, because a stream can last for days. It covers at most 100 partitions.
   admission.releaseState();
   for await (const event of events) {
-    const parts = longValues.isEmpty ? [event] : await longValues.expand(event);
+    const parts = largeValues.isEmpty ? [event] : await largeValues.expand(event);
     if (outgoing.destroyed) return;
     const hasCapacity = parts.map((part) => outgoing.write(part)).at(-1);
-    if (!hasCapacity) await new Promise<void>((resolve) => onTaken = resolve);
+    if (!hasCapacity) await new Promise<void>((resolve) => onDrained = resolve);
     admission.releaseMessage();
   }
   outgoing.end();

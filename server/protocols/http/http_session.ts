@@ -56,7 +56,7 @@ export class HttpSession implements Session {
   #requests = 0;
   #failure: unknown = null;
   /** Resolves when the most recent request has been handled. */
-  #answered: Promise<unknown> = Promise.resolve();
+  #responded: Promise<unknown> = Promise.resolve();
   /** Value of `ConnectionStream.reads` when the most recent request started. */
   #readsBefore = 0;
 
@@ -117,7 +117,7 @@ export class HttpSession implements Session {
       server.serve(this);
       await this.#ended.promise;
       // ⛔ Y5: a running handler counts as a connection. Otherwise clients that disconnect could start unlimited handlers.
-      await this.#answered;
+      await this.#responded;
     } finally {
       this.stream.destroy();
     }
@@ -161,17 +161,17 @@ export class HttpSession implements Session {
    * Handles a request after all earlier responses have been sent. ⛔ Otherwise a few small requests could fill the node's
    * memory with unread responses.
    */
-  async inTurn(answer: () => Promise<void>, closed: Promise<void>): Promise<void> {
+  async inOrder(respond: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
-    const before = this.#answered;
+    const before = this.#responded;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#answered = promise;
+    this.#responded = promise;
     await before;
     const { turns } = this.client.budgets;
     // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
     if (!this.stream.destroyed && turns.isTimeUp) await turns.nextAfter(this.#open.size);
     try {
-      if (!this.stream.destroyed) await answer().then(() => closed);
+      if (!this.stream.destroyed) await respond().then(() => closed);
     } finally {
       this.admission.end();
       this.bodyBytes = 0;

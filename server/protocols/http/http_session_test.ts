@@ -7,54 +7,60 @@ import { type Connection, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { connectedEnds } from "../../../tests/helpers/world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { InvalidSettingError, MemoryPool } from "../../common/mod.ts";
+import { InvalidSettingError, MemoryPool, READ_BYTES_MAX } from "../../common/mod.ts";
+import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { DecompressionBudget } from "../../records/mod.ts";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { type DataWait, WatermarkWait } from "../../partitions/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
-import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
+import { BufferBudget, ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/protocols/mod.ts";
 import { PIPELINED_MAX } from "./http_session.ts";
 import { openHttp } from "./mod.ts";
+import { UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 
 const ENCODER = new TextEncoder();
 const FRAME_BYTES_MAX = 100_000;
 
-/** A client of a node with a broker in memory. */
+/** An HTTP client connected to a node with an in-memory broker. */
 class TestClient {
   readonly clock = new RealClock();
   readonly session: Session;
   readonly ended: Promise<void>;
   readonly #own: Connection;
   readonly memory: MemoryBroker;
-  /** The node's end. */
+  /** The server side of the connection. */
   readonly served: Connection;
-  /** Makes sessions of the same node. */
+  /** Creates further sessions on the same node. */
   readonly open: OpenSession;
-  /** One user has room for three messages of 2 MB. */
-  readonly #longMessages: MemoryPool;
+  /** One user's fair share fits three messages of 2 MB. */
+  readonly #largeMessages: MemoryPool;
+  /** The node's response budget. It is exhausted unless a test adds to it. */
+  readonly responses: BufferBudget;
   #received = "";
 
   /**
-   * @param fields Of the client's access.
-   * @param longRequests With it, requests may be long.
-   * @param other A client of the same node.
+   * @param fields Overrides for the client's `Access`.
+   * @param largeRequests The memory pool that enables large requests.
+   * @param other A client whose node this one shares.
    */
   constructor(
     fields: Partial<Access> = {},
     awaitQuota = () => Promise.resolve(),
-    longRequests?: MemoryPool,
+    largeRequests?: MemoryPool,
     other?: TestClient,
   ) {
     const [own, served] = connectedEnds();
     this.#own = own;
     this.served = served;
     const { clock } = this;
-    this.#longMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#longMessages;
+    this.#largeMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#largeMessages;
+    this.responses = other?.responses ?? new BufferBudget(0);
     const memory = this.memory = other?.memory ?? new MemoryBroker();
     const broker = fake<Broker>(Object.assign(memory, {
       partitions: {
+        onlyOf: (name: string) => Promise.resolve(name),
         forKey: async (name: string) => (await memory.describeTopic(name, { create: true }))!.name,
       },
       metrics: () => Promise.reject(new Error("not needed")),
@@ -62,7 +68,7 @@ class TestClient {
     const access = testAccess(broker, fields);
     this.open = other?.open ?? openHttp({
       crc32c: crc32cByTables,
-      maxFrameBytes: longRequests === undefined ? FRAME_BYTES_MAX : 4e6,
+      maxFrameBytes: largeRequests === undefined ? FRAME_BYTES_MAX : 4e6,
       isEncrypted: false,
       loadConsole: null,
       hasPublicMetrics: false,
@@ -77,8 +83,9 @@ class TestClient {
       guard: testGuard(clock),
       clock,
       budgets: testBudgets(clock, {
-        longMessages: this.#longMessages,
-        ...(longRequests && { longRequests }),
+        largeMessages: this.#largeMessages,
+        responses: this.responses,
+        ...(largeRequests && { largeRequests }),
       }),
       access,
       openAccess: () => access,
@@ -93,7 +100,7 @@ class TestClient {
     return this.#own.write(ENCODER.encode(text.replaceAll("\n", "\r\n")));
   }
 
-  /** Reads until the pattern matches, and returns everything since the last call. */
+  /** Reads until the pattern matches, and returns everything received since the last call. */
   async until(pattern: RegExp): Promise<string> {
     const decoder = new TextDecoder();
     const into = new Uint8Array(1000);
@@ -114,14 +121,14 @@ class TestClient {
 
 const POST = "POST /v1/topics/logs/messages HTTP/1.1\nHost: localhost\nContent-Type: text/plain\n";
 
-Deno.test("HttpSession serves one request after the other, and may then be idle forever", async () => {
+Deno.test("HttpSession serves consecutive requests and has no idle timeout", async () => {
   const client = new TestClient();
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   assert.match(await client.until(/live\n$/), /^HTTP\/1\.1 200 OK/);
   assert.equal(client.session.isMidRequest, false);
   await client.send("GET /v1/nothing HTTP/1.1\nHost: localhost\n\n");
   assert.match(await client.until(/}\n$/), /^HTTP\/1\.1 404 .*"code":"notFound"/s);
-  // Nobody has made the body, so its length is not 0.
+  // A HEAD response has no body, but must not report a length of 0.
   await client.send("HEAD /live HTTP/1.1\nHost: localhost\n\n");
   assert.doesNotMatch(await client.until(/\r\n\r\n$/), /content-length/i);
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
@@ -130,21 +137,21 @@ Deno.test("HttpSession serves one request after the other, and may then be idle 
   await client.ended;
 });
 
-Deno.test("HttpSession takes the host from the Host header, whatever the path looks like", async () => {
+Deno.test("HttpSession takes the host from the Host header, regardless of the path", async () => {
   const client = new TestClient();
   for (const path of ["//localhost/v1/topics", "/\\localhost/v1/topics"]) {
     await client.send(`GET ${path} HTTP/1.1\nHost: evil.example\n\n`);
-    // A page of evil.example may have that name resolve to this node.
+    // DNS rebinding: evil.example may resolve to this node.
     assert.match(await client.until(/}\n$/), /"code":"unknownHost"/, path);
   }
-  // A load balancer asks for its own name.
+  // A load balancer sends its own host name.
   await client.send("GET /live HTTP/1.1\nHost: logs.example\n\n");
   assert.match(await client.until(/live\n$/), /^HTTP\/1\.1 200 OK/);
   client.close();
   await client.ended;
 });
 
-Deno.test("HttpSession says what is wrong with a request, and what is possible", async () => {
+Deno.test("HttpSession explains why a request is invalid and what is allowed", async () => {
   const client = new TestClient();
   const ask = async (line: string, body = "", type = "application/json") => {
     const head = `Host: localhost\nContent-Type: ${type}\nContent-Length: ${body.length}\n\n`;
@@ -154,7 +161,7 @@ Deno.test("HttpSession says what is wrong with a request, and what is possible",
   const messages = "/v1/topics/logs/messages";
   const reset = "POST /v1/groups/billing/reset";
   for (
-    const [answer, expected] of [
+    const [response, expected] of [
       [await ask(`GET ${messages}?last=2`), /400 .*no parameter last here: use .*offset,.*count/s],
       [await ask(`${reset}?dryRun=true`, "{}"), /400 .*no parameter dryRun here.*has none/s],
       [await ask(`GET ${messages}?time=yesterday`), /time: write it as 2026-/],
@@ -167,12 +174,12 @@ Deno.test("HttpSession says what is wrong with a request, and what is possible",
       [await ask(reset, "{}", "text/plain"), /415 .*Content-Type: application\/json/s],
       [await ask(`GET ${messages}`), /404 .*unknown topic logs/s],
     ] as const
-  ) assert.match(answer, expected);
+  ) assert.match(response, expected);
   client.close();
   await client.ended;
 });
 
-Deno.test("HttpSession refuses JSON with very many values, and stops at the first wrong message", async () => {
+Deno.test("HttpSession rejects JSON with too many values, and stops at the first invalid message", async () => {
   const client = new TestClient({}, undefined, new MemoryPool(5e6, new RealClock()));
   const ask = async (path: string, body: string, type = "application/json") => {
     const head = `Host: localhost\nContent-Type: ${type}\nContent-Length: ${body.length}\n\n`;
@@ -190,7 +197,7 @@ Deno.test("HttpSession refuses JSON with very many values, and stops at the firs
   await client.ended;
 });
 
-Deno.test("HttpSession takes a type that is only like JSON for the value of a message", async () => {
+Deno.test("HttpSession stores the body as a message value if its content type only resembles JSON", async () => {
   const client = new TestClient();
   const head = POST.replace("text/plain", "application/cloudevents+json; charset=utf-8");
   await client.send(`${head}Content-Length: 7\n\n{"a":1}`);
@@ -201,7 +208,7 @@ Deno.test("HttpSession takes a type that is only like JSON for the value of a me
   await client.ended;
 });
 
-Deno.test("HttpSession takes a message without a type, as many programs send it", async () => {
+Deno.test("HttpSession accepts a message without a content type", async () => {
   const client = new TestClient();
   const head = POST.replace("Content-Type: text/plain\n", "");
   await client.send(`${head}Content-Length: 5\n\nhello`);
@@ -210,7 +217,7 @@ Deno.test("HttpSession takes a message without a type, as many programs send it"
   await client.ended;
 });
 
-Deno.test("HttpSession refuses compressed messages: it would store them as they are", async () => {
+Deno.test("HttpSession rejects compressed bodies instead of storing them undecoded", async () => {
   const client = new TestClient();
   for (const type of ["text/plain", "application/x-ndjson"]) {
     const head = POST.replace("text/plain", type);
@@ -223,25 +230,25 @@ Deno.test("HttpSession refuses compressed messages: it would store them as they 
   await client.ended;
 });
 
-Deno.test("HttpSession handles requests that come together one after the other, up to a limit", async () => {
-  let atOnce = 0, most = 0;
+Deno.test("HttpSession handles pipelined requests sequentially, up to a limit", async () => {
+  let runSync = 0, most = 0;
   const logIn = async () => {
-    most = Math.max(most, ++atOnce);
+    most = Math.max(most, ++runSync);
     await sleep(new RealClock(), 1);
-    atOnce--;
+    runSync--;
   };
   const head = "Host: localhost\nAuthorization: Basic YTpi\n\n";
   const request = `GET /v1/nothing HTTP/1.1\n${head}`;
   const client = new TestClient({ logIn });
   await client.send(`${request.repeat(PIPELINED_MAX - 1)}GET /v1/last HTTP/1.1\n${head}`);
-  const answers = await client.until(/last is not here/);
-  assert.equal(answers.match(/nothing is not here/g)?.length, PIPELINED_MAX - 1);
+  const results = await client.until(/last is not here/);
+  assert.equal(results.match(/nothing is not here/g)?.length, PIPELINED_MAX - 1);
   assert.equal(most, 1);
   await client.send(request.repeat(PIPELINED_MAX + 1));
   await client.ended;
 });
 
-Deno.test("HttpSession counts requests that wait, and drops them cheaply when the client leaves", async () => {
+Deno.test("HttpSession accounts for queued requests and drops them cheaply on disconnect", async () => {
   const requests: IncomingMessage[] = [];
   const onRequest = (event: unknown) => {
     requests.push((event as { request: IncomingMessage }).request);
@@ -268,7 +275,7 @@ Deno.test("HttpSession counts requests that wait, and drops them cheaply when th
   assert.ok(turns < 5, `${turns} turns`);
 });
 
-Deno.test("HttpSession doesn't keep many long heads of requests that wait", async () => {
+Deno.test("HttpSession limits the header bytes of queued requests", async () => {
   const long = "x".repeat(15_000);
   for (const [path, field] of [["/live", long], [`/live?${long}`, ""]]) {
     const client = new TestClient({ logIn: () => new Promise(() => {}) });
@@ -278,7 +285,7 @@ Deno.test("HttpSession doesn't keep many long heads of requests that wait", asyn
   }
 });
 
-Deno.test("HttpSession holds back a user whose quota is used up, also on a new connection", async () => {
+Deno.test("HttpSession throttles a user over quota, even on a new connection", async () => {
   const quota = Promise.withResolvers<void>();
   let isHeldBack = false;
   const client = new TestClient({}, () => {
@@ -294,7 +301,7 @@ Deno.test("HttpSession holds back a user whose quota is used up, also on a new c
   await client.ended;
 });
 
-Deno.test("HttpSession makes no progress while a head arrives byte by byte", async () => {
+Deno.test("HttpSession reports no progress while headers arrive byte by byte", async () => {
   const client = new TestClient();
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await client.until(/live\n$/);
@@ -310,7 +317,7 @@ Deno.test("HttpSession makes no progress while a head arrives byte by byte", asy
   await client.ended;
 });
 
-Deno.test("HttpSession waits for the client in the middle of a body, but not between lines", async () => {
+Deno.test("HttpSession counts as mid-request within a body, but not between streamed lines", async () => {
   const client = new TestClient();
   const emptyBytes = client.session.bufferedBytes;
   await client.send(`${POST}Content-Length: 10\n\nhalf`);
@@ -321,7 +328,7 @@ Deno.test("HttpSession waits for the client in the middle of a body, but not bet
   const lines = POST.replace("text/plain", "application/x-ndjson");
   await client.send(`${lines}Transfer-Encoding: chunked\n\n5\none\n\n`);
   await sleep(new RealClock(), 20);
-  // A stream of lines may be endless.
+  // A stream of lines has no length limit.
   await until(() => !client.session.isMidRequest && client.session.bufferedBytes === emptyBytes);
   await client.send("3\ntwo\n0\n\n");
   assert.match(await client.until(/}\n$/), /"count":2/);
@@ -329,18 +336,18 @@ Deno.test("HttpSession waits for the client in the middle of a body, but not bet
   await client.ended;
 });
 
-Deno.test("HttpSession answers a body that is too long before its end, and closes the connection", async () => {
+Deno.test("HttpSession rejects an oversized body early and closes the connection", async () => {
   const client = new TestClient();
   await client.send(`${POST}Content-Length: 10000000\n\n${"x".repeat(FRAME_BYTES_MAX + 1)}`);
-  const answer = await client.until(/}\n$/);
-  assert.match(answer, /^HTTP\/1\.1 413 .*Connection: close/s);
+  const response = await client.until(/}\n$/);
+  assert.match(response, /^HTTP\/1\.1 413 .*Connection: close/s);
   client.close();
   await client.ended;
 });
 
-Deno.test("HttpSession reads a long body only when there is room for it, and then gives that back", async () => {
-  const room = new MemoryPool(5e6, new RealClock());
-  const connect = () => new TestClient({}, undefined, room);
+Deno.test("HttpSession reserves memory before reading a large body, and releases it afterwards", async () => {
+  const pool = new MemoryPool(5e6, new RealClock());
+  const connect = () => new TestClient({}, undefined, pool);
   const [first, second, leaving] = [connect(), connect(), connect()];
   const text = "x".repeat(2e6);
   await first.send(`${POST}Content-Length: ${text.length + 1}\n\n${text}`);
@@ -348,7 +355,7 @@ Deno.test("HttpSession reads a long body only when there is room for it, and the
   const chunk = `${text.length.toString(16)}\n${text}\n`;
   await second.send(`${POST}Transfer-Encoding: chunked\n\n${chunk}0\n\n`);
   await until(() => second.session.bufferedBytes > 1e6);
-  await until(() => room.waiting > 0); // it needs more than is left
+  await until(() => pool.waiting > 0); // the request exceeds the free capacity
   await leaving.send(`${POST}Content-Length: ${text.length}\n\n${text}`);
   await sleep(new RealClock(), 20);
   for (const { session } of [second, leaving]) assert.ok(session.bufferedBytes < 1.5e6);
@@ -360,10 +367,10 @@ Deno.test("HttpSession reads a long body only when there is room for it, and the
     await client.ended;
   }
   await leaving.ended;
-  await until(() => room.usedBytes === 0);
+  await until(() => pool.usedBytes === 0);
 });
 
-Deno.test("HttpSession takes nothing but lines for an endless body", async () => {
+Deno.test("HttpSession accepts an unbounded body only for streamed lines", async () => {
   const client = new TestClient();
   const head = POST.replace("text/plain", "application/x-ndjson-not");
   await client.send(`${head}Content-Length: 10000000\n\n${"x".repeat(FRAME_BYTES_MAX + 1)}`);
@@ -372,7 +379,7 @@ Deno.test("HttpSession takes nothing but lines for an endless body", async () =>
   await client.ended;
 });
 
-Deno.test("HttpSession doesn't read a login that is too long", async () => {
+Deno.test("HttpSession doesn't read an oversized login request", async () => {
   const client = new TestClient();
   const length = 50_000;
   const head = "POST /v1/session HTTP/1.1\nHost: localhost\nContent-Type: application/json\n";
@@ -382,7 +389,7 @@ Deno.test("HttpSession doesn't read a login that is too long", async () => {
   await client.ended;
 });
 
-Deno.test("HttpSession answers what isn't HTTP, and what has a head without an end", async () => {
+Deno.test("HttpSession responds with an error to non-HTTP input and to oversized headers", async () => {
   const garbage = new TestClient();
   await garbage.send("GET nonsense\n\n");
   assert.match(await garbage.until(/}\n$/), /^HTTP\/1\.1 400 .*"code":"invalidRequest"/s);
@@ -395,7 +402,7 @@ Deno.test("HttpSession answers what isn't HTTP, and what has a head without an e
   }
 });
 
-Deno.test("HttpSession.finish() ends idle connections and live messages, but no request", async () => {
+Deno.test("HttpSession.finish() closes idle connections and live streams, but completes requests", async () => {
   const idle = new TestClient();
   await idle.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await idle.until(/live\n$/);
@@ -419,7 +426,7 @@ Deno.test("HttpSession.finish() ends idle connections and live messages, but no 
   await busy.ended;
 });
 
-Deno.test("HttpSession reads on in partitions that a topic has got since", async () => {
+Deno.test("HttpSession continues reading in newly added partitions", async () => {
   const memory = new MemoryBroker();
   await memory.describeTopic("logs", { create: true });
   const never = () => ({ done: new Promise<void>(() => {}), cancel: () => {} });
@@ -432,8 +439,8 @@ Deno.test("HttpSession reads on in partitions that a topic has got since", async
   const [client, live] = [connect(), connect()];
   const read = async (query: string) => {
     await client.send(`GET /v1/topics/logs/messages?${query} HTTP/1.1\nHost: localhost\n\n`);
-    const answer = await client.until(/}\n$/);
-    const { after, messages } = JSON.parse(answer.slice(answer.indexOf("{")));
+    const response = await client.until(/}\n$/);
+    const { after, messages } = JSON.parse(response.slice(response.indexOf("{")));
     return { after, values: messages.map(({ value }: { value: string }) => value) };
   };
   const send = async (value: string, partition: number) => {
@@ -453,7 +460,7 @@ Deno.test("HttpSession reads on in partitions that a topic has got since", async
   assert.deepEqual((await read(`after=${all.after}`)).values.toSorted(), ["2", "3"]);
   assert.deepEqual((await read(`after=${first.after}`)).values, ["3"]);
   assert.deepEqual((await read(`after=${id}`)).values.toSorted(), ["2", "3"]);
-  // The browser connects again, with this id.
+  // The browser reconnects with this event id.
   wait.resolve();
   await live.until(/\r\n0\r\n\r\n$/);
   for (const each of [client, live]) {
@@ -462,7 +469,7 @@ Deno.test("HttpSession reads on in partitions that a topic has got since", async
   }
 });
 
-Deno.test("HttpSession adds no partitions to a topic if its settings are refused", async () => {
+Deno.test("HttpSession adds no partitions to a topic if its settings are rejected", async () => {
   const memory = new MemoryBroker();
   await memory.describeTopic("logs", { create: true });
   const client = new TestClient({
@@ -482,7 +489,7 @@ Deno.test("HttpSession adds no partitions to a topic if its settings are refused
   await client.ended;
 });
 
-Deno.test("HttpSession gives messages in JSON the key of the request, unless they have one", async () => {
+Deno.test("HttpSession applies the request's key to JSON messages that have none", async () => {
   const client = new TestClient();
   const body = '[{"value":"a"},{"value":"b","key":"own"},{"value":"c","key":null}]';
   await client.send(
@@ -497,7 +504,7 @@ Deno.test("HttpSession gives messages in JSON the key of the request, unless the
   await client.ended;
 });
 
-Deno.test("HttpSession stops to look for live messages when the client has gone", async () => {
+Deno.test("HttpSession stops polling for a live stream after the client disconnects", async () => {
   const memory = new MemoryBroker();
   await memory.describeTopic("logs", { create: true });
   const waits: WatermarkWait[] = [];
@@ -520,7 +527,7 @@ async function until(isTrue: () => boolean): Promise<void> {
   while (!isTrue()) await sleep(new RealClock(), 1);
 }
 
-Deno.test("HttpSession begins a response when the client has taken the one before", async () => {
+Deno.test("HttpSession starts a response only after the client has read the previous one", async () => {
   const client = new TestClient();
   await client.send(`${POST}Content-Length: 90000\n\n${"x".repeat(90_000)}`);
   await client.until(/}\n$/);
@@ -536,7 +543,7 @@ Deno.test("HttpSession begins a response when the client has taken the one befor
     await new Promise<void>((resolve) => take = resolve);
     await write(bytes);
   };
-  // It asks 40 times for 3.6 MB in all, and reads nothing.
+  // The client sends 40 requests for 3.6 MB in total, and reads nothing.
   const page = "GET /v1/topics/logs/messages?offset=0 HTTP/1.1\nHost: localhost\n\n";
   const { progress } = client.session;
   await client.send(page.repeat(40));
@@ -551,14 +558,14 @@ Deno.test("HttpSession begins a response when the client has taken the one befor
   await client.ended;
 });
 
-Deno.test("HttpSession sends long live messages to a few clients at the same time, and others when they have them", async () => {
+Deno.test("HttpSession limits how many live streams send a large message concurrently", async () => {
   const clients = [new TestClient()];
   const [{ memory }] = clients as [TestClient];
   while (clients.length < 4) clients.push(new TestClient({}, undefined, undefined, clients[0]));
   await memory.createTopic("logs", { partitions: 1, settings: {} });
   await memory.openAppends().append("logs", producedBatch({ values: ["x".repeat(2_000_000)] }));
   const request = "GET /v1/topics/logs/messages/live?offset=0 HTTP/1.1\nHost: localhost\n\n";
-  /** Lets a client take its message, by its number. */
+  /** Lets the client with this index read its message. */
   const taking = new Map<number, () => void>();
   for (const [number, { served }] of clients.entries()) {
     const write = served.write;
@@ -581,8 +588,68 @@ Deno.test("HttpSession sends long live messages to a few clients at the same tim
   await Promise.all(clients.map(({ ended }) => ended));
 });
 
-// 300 clients that ask for pages and read nothing once took a GB: a small page cost as much as a long one.
-Deno.test("HttpSession reads little for a page that must be small", async () => {
+for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"]) {
+  Deno.test(`Concurrent tails of ${route} stay within the response budget, and reserve nothing while idle`, async () => {
+    const first = new TestClient(), { memory, responses } = first;
+    const others = Array.from({ length: 4 }, () => new TestClient({}, undefined, undefined, first));
+    const clients = [first, ...others], budgetBytes = 2 * READ_BYTES_MAX;
+    responses.give(budgetBytes);
+    await memory.describeTopic("logs", { create: true });
+    const fetch = memory.fetch.bind(memory), growth = memory.growth.bind(memory);
+    const limits: number[] = [], disk = Promise.withResolvers<void>();
+    let waits = 0;
+    memory.fetch = async (name, spec) => {
+      limits.push(spec.maxBytes);
+      await disk.promise;
+      return await fetch(name, spec);
+    };
+    memory.growth = (...wait) => (waits++, growth(...wait));
+    for (const client of clients) {
+      await client.send(`GET /v1/topics/logs/${route} HTTP/1.1\nHost: localhost\n\n`);
+    }
+    await until(() => limits.length === clients.length);
+    assert.equal(limits.filter((bytes) => bytes > UNRESERVED_READ_BYTES).length, 2);
+    disk.resolve();
+    await until(() => waits === clients.length);
+    assert.ok(responses.has(budgetBytes), "a waiting tail holds no reservation");
+    await memory.openAppends().append("logs", producedBatch({ values: ["hello"] }));
+    for (const client of clients) {
+      await client.until(/hello/);
+      client.close();
+      await client.ended;
+    }
+    await until(() => responses.has(budgetBytes));
+    assert.ok(!responses.has(budgetBytes + 1), "each reservation is released once");
+  });
+}
+
+Deno.test("GET offsets yields to the event loop between many partitions", async () => {
+  const names = Array.from({ length: 1200 }, (_, index) => partitionName("logs", index));
+  const turnsWithLookups = new Set<number>();
+  let turn = 0, timer: ReturnType<typeof setImmediate>;
+  const countTurns = () => timer = setImmediate(() => (turn++, countTurns()));
+  const broker = fake<Broker>({
+    queues: {},
+    tables: {},
+    partitions: { allOf: () => Promise.resolve(names) },
+    offsets: (name: string) => {
+      turnsWithLookups.add(turn);
+      const next = parsePartitionName(name).index;
+      return Promise.resolve({ first: 0, next, stable: next, topicId: "id" });
+    },
+  });
+  const client = new TestClient({ broker: () => broker });
+  countTurns();
+  await client.send("GET /v1/topics/logs/offsets HTTP/1.1\nHost: localhost\n\n");
+  await client.until(/"partition":1199,"startOffset":0,"endOffset":1199,[^}]*}]}\n$/);
+  clearImmediate(timer!);
+  assert.equal(turnsWithLookups.size, 3);
+  client.close();
+  await client.ended;
+});
+
+// Regression test: 300 clients that never read their pages used 1 GB, because small pages cost as much as large ones.
+Deno.test("HttpSession reads only a little data for a size-limited page", async () => {
   const client = new TestClient();
   const body = "x".repeat(1000);
   await client.send(`${POST}Content-Length: ${body.length}\n\n${body}`);
@@ -594,7 +661,7 @@ Deno.test("HttpSession reads little for a page that must be small", async () => 
     limits.push(spec.maxBytes);
     return fetch(name, spec);
   };
-  // The budget for large responses is empty here.
+  // The budget for large responses is exhausted here.
   await client.send("GET /v1/topics/logs/messages HTTP/1.1\nHost: localhost\n\n");
   await client.until(/"isEnd".*}\n$/);
   assert.deepEqual(new Set(limits), new Set([16 * 1024]));
@@ -602,7 +669,7 @@ Deno.test("HttpSession reads little for a page that must be small", async () => 
   await client.ended;
 });
 
-Deno.test("DELETE deletes the topic that has the name now, not the one that this node remembers", async () => {
+Deno.test("DELETE resolves the topic name against current metadata, not the node's stale copy", async () => {
   const client = new TestClient();
   const { memory } = client;
   await memory.createTopic("logs", { partitions: 1, settings: {} });

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { hasMoreValues } from "./json_limit.ts";
 
-/** Commas between values, arrays and objects, counted in the value itself. */
+/** Reference implementation: counts the commas, arrays and objects from the parsed value. */
 function countOf(value: unknown): number {
   if (typeof value !== "object" || value === null) return 0;
   const inside = Object.values(value);
   return 1 + Math.max(0, inside.length - 1) + inside.reduce((sum, each) => sum + countOf(each), 0);
 }
 
-Deno.test("hasMoreValues() counts what is outside of strings, whatever is in them", () => {
+Deno.test("hasMoreValues() ignores the content of strings", () => {
   const text = fc.stringMatching(/^[\\",[{}\] a]*$/);
   const { json } = fc.letrec((tie) => ({
     json: fc.oneof(text, fc.integer(), fc.array(tie("json")), fc.dictionary(text, tie("json"))),

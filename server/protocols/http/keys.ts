@@ -35,7 +35,7 @@ const KeyValue = Message.extend({ losses }).openapi("KeyValue");
 export const KeyPage = z.object({
   messages: z.array(Message).describe("The latest message of each key. Deleted keys are omitted"),
   next: z.string().nullable().describe("`after` for the next page; null on the last page"),
-  hasLongKeys: z.boolean().optional().describe(
+  hasLargeKeys: z.boolean().optional().describe(
     "Present if keys larger than 6,000 bytes were omitted",
   ),
   losses,
@@ -104,10 +104,10 @@ export function keyRoutes(): App {
     );
     const { rows } = page;
     const messages = rows.map(({ message, partition }) =>
-      messageJson(partition, message, context.env.longValues)
+      messageJson(partition, message, context.env.largeValues)
     );
     const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
-    const omitted = page.hasLongKeys ? { hasLongKeys: true } : {};
+    const omitted = page.hasLargeKeys ? { hasLargeKeys: true } : {};
     return context.json({ messages, next, ...lossesField(page), ...omitted }, 200);
   });
   app.openapi(getKey, async (context) => {
@@ -116,19 +116,19 @@ export function keyRoutes(): App {
     const { encoding, seen, wait: waitMs } = context.req.valid("query");
     const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
     const { tables } = context.var.access.broker();
-    let answer = await tables.newest(topic, key);
-    if (waitMs > 0 && (seen === undefined || seen === placeOf(answer.row))) {
-      answer = { ...answer, row: null }; // the row may be large, and thousands of requests may wait
+    let result = await tables.newest(topic, key);
+    if (waitMs > 0 && (seen === undefined || seen === versionOf(result.row))) {
+      result = { ...result, row: null }; // the row may be large, and thousands of requests may wait
       const signal = AbortSignal.any([session.finishing, context.req.raw.signal]);
-      await tables.changed(topic, key, { signal, stamp: answer.stamp, waitMs });
-      answer = await tables.newest(topic, key);
+      await tables.changed(topic, key, { signal, stamp: result.stamp, waitMs });
+      result = await tables.newest(topic, key);
     }
-    const { row } = answer;
-    if (row === null) throw unknownKey(`${topic} has no value for ${text}`, answer);
+    const { row } = result;
+    if (row === null) throw unknownKey(`${topic} has no value for ${text}`, result);
     return context.json(
       {
-        ...messageJson(row.partition, row.message, context.env.longValues),
-        ...lossesField(answer),
+        ...messageJson(row.partition, row.message, context.env.largeValues),
+        ...lossesField(result),
       },
       200,
     );
@@ -159,7 +159,7 @@ function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): Http
   return new HttpError(404, "unknownKey", sentences.join(". "));
 }
 
-function placeOf(row: TableRow | null): string {
+function versionOf(row: TableRow | null): string {
   return row === null ? NOTHING_SEEN : `${row.partition}:${row.message.offset}`;
 }
 

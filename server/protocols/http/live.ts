@@ -12,7 +12,7 @@ import type { MergedReader } from "./merged_reader.ts";
 import { formatPageCursor } from "./page_cursor.ts";
 
 /** Keepalive interval, in milliseconds. The empty event carries the cursor and detects broken connections. */
-const SILENCE_MS_MAX = 15_000;
+const KEEPALIVE_MS = 15_000;
 /** Target size of one write, in characters. */
 const CHUNK_CHARS = 64 * 1024;
 /** Maximum time to accumulate a write on a busy topic, in milliseconds. */
@@ -20,7 +20,7 @@ const CHUNK_MS_MAX = 20;
 /** Reconnect delay for browsers, in milliseconds. */
 const RECONNECT_MS = 250;
 /** Time that a write may block before the read-ahead is dropped, in milliseconds. */
-const UNTAKEN_MS = 250;
+const STALLED_WRITE_MS = 250;
 
 const ENCODER = new TextEncoder();
 
@@ -28,12 +28,14 @@ const ENCODER = new TextEncoder();
 export interface LiveParts {
   readonly broker: Pick<Broker, "describeTopic" | "growth">;
   readonly clock: Clock;
-  readonly reader: Pick<MergedReader, "forget" | "next" | "places">;
+  readonly reader: Pick<MergedReader, "dropReadAhead" | "next" | "places">;
   readonly topic: TopicDescription;
   /** Whether the client requested all partitions. */
-  readonly isWhole: boolean;
+  readonly isAllPartitions: boolean;
   /** Aborts when the stream must end. */
   readonly ended: AbortSignal;
+  /** Called when the reader holds no read-ahead: it has caught up, or the client has stopped reading. */
+  readonly onIdle?: () => void;
 }
 
 /** Returns the response body. */
@@ -52,18 +54,18 @@ export function liveEvents(parts: LiveParts): ReadableStream<Uint8Array> {
 }
 
 async function* eventsOf(
-  { broker, clock, ended, isWhole, reader, topic }: LiveParts,
+  { broker, clock, ended, isAllPartitions, onIdle, reader, topic }: LiveParts,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const idLine = () =>
-    `id: ${formatPageCursor({ isWhole, places: reader.places }, topic.topicId)}\n`;
+    `id: ${formatPageCursor({ isAllPartitions, places: reader.places }, topic.topicId)}\n`;
   const hasMorePartitions = async () => {
-    const now = isWhole ? await broker.describeTopic(topic.name) : null;
+    const now = isAllPartitions ? await broker.describeTopic(topic.name) : null;
     return now !== null && now.partitions.length > topic.partitions.length;
   };
   // The first event gives the browser its cursor, even if no message ever arrives.
   let text = `retry: ${RECONNECT_MS}\n${idLine()}\n`;
   let sentMs = clock.nowMs();
-  /** Size of the messages in `text`, where large values are only placeholders (long_values.ts). */
+  /** Size of the messages in `text`, where large values are only placeholders (large_values.ts). */
   let messageBytes = 0;
   /** Adds the next message, or returns false. ⛔ A separate function, so the message isn't retained across `yield`. */
   const addNext = async () => {
@@ -74,14 +76,18 @@ async function* eventsOf(
   };
   while (!ended.aborted) {
     const isEnd = !await addNext();
-    if (text === "" && clock.nowMs() - sentMs >= SILENCE_MS_MAX) text = `${idLine()}\n`;
+    if (isEnd) onIdle?.();
+    if (text === "" && clock.nowMs() - sentMs >= KEEPALIVE_MS) text = `${idLine()}\n`;
     const isDue = isEnd || Math.max(text.length, messageBytes) >= CHUNK_CHARS ||
       clock.nowMs() - sentMs >= CHUNK_MS_MAX;
     if (text !== "" && isDue) {
       const event = ENCODER.encode(text);
       text = "";
       messageBytes = 0;
-      const timer = clock.after(UNTAKEN_MS, () => reader.forget());
+      const timer = clock.after(STALLED_WRITE_MS, () => {
+        reader.dropReadAhead();
+        onIdle?.();
+      });
       try {
         yield event;
       } finally {
@@ -95,7 +101,7 @@ async function* eventsOf(
     const waits = [...reader.places].map(([partition, offset]) => (
       { partition: partitionName(topic.name, partition), offset }
     ));
-    const growth = broker.growth(waits, SILENCE_MS_MAX);
+    const growth = broker.growth(waits, KEEPALIVE_MS);
     await untilAborted([ended], growth.done);
     if (ended.aborted) growth.cancel();
   }

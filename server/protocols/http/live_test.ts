@@ -6,7 +6,7 @@ import { sleep } from "../../../world/mod.ts";
 import { liveEvents } from "./live.ts";
 import type { ReadMessage } from "./merged_reader.ts";
 
-Deno.test("liveEvents() holds nothing but the event for a client that doesn't take it", async () => {
+Deno.test("liveEvents() retains only the pending event for a client that stops reading", async () => {
   const broker = new MemoryBroker();
   await broker.createTopic("logs", { partitions: 1, settings: {} });
   const topic = (await broker.describeTopic("logs"))!;
@@ -16,7 +16,7 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
   const reader = {
     places: new Map([[0, 0]]),
     next: () => Promise.resolve(fake<ReadMessage>({ found })),
-    forget: () => void calls.push("forget"),
+    dropReadAhead: () => void calls.push("dropReadAhead"),
   };
   const ended = new AbortController();
   const events = liveEvents({
@@ -24,7 +24,7 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
     clock,
     reader,
     topic,
-    isWhole: true,
+    isAllPartitions: true,
     ended: ended.signal,
   }).getReader();
   await events.read();
@@ -32,25 +32,25 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
   await events.read();
   assert.deepEqual(calls, [], "a quick client has it read once");
   await clock.runFor(10_000);
-  assert.deepEqual(calls, ["forget"]);
+  assert.deepEqual(calls, ["dropReadAhead"]);
   await events.read();
-  assert.deepEqual(calls, ["forget"]);
+  assert.deepEqual(calls, ["dropReadAhead"]);
   await events.cancel();
   await clock.runFor(10_000);
   assert.equal(calls.length, 1);
 });
 
-Deno.test("liveEvents() sends what it has on a topic whose end it never reaches", async () => {
+Deno.test("liveEvents() flushes periodically on a topic whose end it never reaches", async () => {
   const broker = new MemoryBroker();
   const topic = await broker.createTopic("logs", { partitions: 1, settings: {} });
   const clock = new SimClock();
   const reader = {
     places: new Map([[0, 0]]),
     next: () => sleep(clock, 5).then(() => (fake<ReadMessage>({ found: { value: "x" } }))),
-    forget: () => {},
+    dropReadAhead: () => {},
   };
   const ended = new AbortController().signal;
-  const parts = { broker, clock, reader, topic, isWhole: true, ended };
+  const parts = { broker, clock, reader, topic, isAllPartitions: true, ended };
   const events = liveEvents(parts).getReader();
   for (let i = 0; i < 3; i++) await clock.settle(events.read(), { maxMs: 50 });
   await events.cancel();

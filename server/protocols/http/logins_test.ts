@@ -6,7 +6,7 @@ import { memoryUsers } from "../../../tests/helpers/users/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import { accessOf, logIn } from "./logins.ts";
 
-Deno.test("accessOf() checks a login once for each connection, until the password changes", async () => {
+Deno.test("accessOf() verifies credentials once per connection, until the password changes", async () => {
   const { control, users } = memoryUsers(() => ({}));
   await users.put("alice", { password: "one" });
   const open = () => control.open({ remote: "test:1" });
@@ -28,7 +28,7 @@ Deno.test("accessOf() checks a login once for each connection, until the passwor
   await assert.rejects(ask("two"), UnauthenticatedError);
   const second = await ask("one");
   assert.notEqual(second, first);
-  // Otherwise the quota would be nobody's from here on.
+  // Otherwise later traffic would be charged to no user.
   const wrong = { isSecure: false, name: "alice", password: "two", session };
   await assert.rejects(logIn(new Request("http://localhost/"), wrong), UnauthenticatedError);
   assert.notEqual(await ask("one"), second);

@@ -13,7 +13,7 @@ import type { FetchedMessages } from "../../partitions/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { MessageFilter } from "./message_filter.ts";
-import { type LongValueSink, type Message, messageJson } from "./message_json.ts";
+import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
 import type { UnreadableRange } from "./schemas.ts";
 
 /** Number of messages in a partition's first chunk. The next chunk doubles if the messages are small. */
@@ -28,7 +28,7 @@ const EMPTY_READS_MAX = 8;
 const AWAITED_PARTITIONS_MAX = 32;
 
 /** Read offsets by partition. A forward read starts at the offset, and a backward read starts just below it. */
-export type Places = Map<number, number>;
+export type ReadOffsets = Map<number, number>;
 
 /** Options of a {@link MergedReader}. */
 export interface ReaderOptions {
@@ -40,10 +40,10 @@ export interface ReaderOptions {
   readonly filter: MessageFilter | null;
   readonly turns: Scheduler;
   readonly decompression: DecompressionBudget;
-  /** Maximum read-ahead, in bytes. Default: {@link READ_BYTES_MAX}. */
-  readonly aheadBytesMax?: number;
+  /** Returns the current read-ahead limit, in bytes. Called only while reading. Default: {@link READ_BYTES_MAX}. */
+  readonly aheadBytesMax?: () => number;
   /** Collects the response's large values. */
-  readonly longValues?: LongValueSink;
+  readonly largeValues?: LargeValueSink;
 }
 
 /** A scanned message, or a range of unreadable messages. */
@@ -62,7 +62,7 @@ export interface ReadMessage {
 /** A buffered message. */
 interface ReadyMessage extends ReadMessage {
   /** ⛔ A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
-  readonly isLong: boolean;
+  readonly isLarge: boolean;
 }
 
 /** Owns one buffered source per partition and merges them. The page and live routes create one per request. */
@@ -72,17 +72,15 @@ export class MergedReader {
 
   constructor(options: ReaderOptions) {
     this.#isBackward = options.isBackward;
-    const { aheadBytesMax = READ_BYTES_MAX, places } = options;
-    const maxBytes = Math.ceil(Math.min(aheadBytesMax, READ_BYTES_MAX) / places.size);
     const steps = { count: 0 };
-    this.#sources = [...options.places].map(([partition, place]) =>
-      new PartitionSource(options, { partition, place, maxBytes, steps })
+    this.#sources = [...options.places].map(([partition, position]) =>
+      new PartitionSource(options, { partition, position, steps })
     );
   }
 
   /** The offsets from which to resume. */
-  get places(): Places {
-    return new Map(this.#sources.map(({ partition, place }) => [partition, place]));
+  get places(): ReadOffsets {
+    return new Map(this.#sources.map(({ partition, position }) => [partition, position]));
   }
 
   /** Returns the next message in merge order, or `null` when all partitions are exhausted. */
@@ -119,8 +117,8 @@ export class MergedReader {
   }
 
   /** Drops the read-ahead, which is read again on demand. Must not be called while `next` is running. */
-  forget(): void {
-    for (const source of this.#sources) source.forget();
+  dropReadAhead(): void {
+    for (const source of this.#sources) source.dropReadAhead();
   }
 
   #isBefore(a: ReadMessage, b: ReadMessage): boolean {
@@ -131,7 +129,7 @@ export class MergedReader {
 /** The read offset and read-ahead of one partition. */
 class PartitionSource {
   readonly partition: number;
-  place: number;
+  position: number;
   /** Whether the last read found no more messages. */
   isAtEnd = false;
   /** If set, a read that needs the bucket starts in the background and throws `WouldBlockError`. */
@@ -140,88 +138,93 @@ class PartitionSource {
   /** Buffered messages in reverse order: the last element is returned next. */
   #ready: ReadyMessage[] = [];
   readonly #name: string;
-  readonly #maxBytes: number;
   readonly #options: ReaderOptions;
   /** Number of times that the request has yielded, shared by all sources. */
   readonly #steps: { count: number };
 
   constructor(
     options: ReaderOptions,
-    { partition, place, maxBytes, steps }: {
+    { partition, position, steps }: {
       partition: number;
-      place: number;
-      maxBytes: number;
+      position: number;
       steps: { count: number };
     },
   ) {
     this.#steps = steps;
     this.#options = options;
     this.partition = partition;
-    this.place = place;
-    this.#maxBytes = maxBytes;
+    this.position = position;
     this.#name = partitionName(options.topic.name, partition);
+  }
+
+  /** This partition's part of the read-ahead limit, in bytes. */
+  get #maxBytes(): number {
+    const { aheadBytesMax, places } = this.#options;
+    return Math.ceil(Math.min(aheadBytesMax?.() ?? Infinity, READ_BYTES_MAX) / places.size);
   }
 
   get head(): ReadMessage | null {
     return this.#ready.at(-1) ?? null;
   }
 
-  forget(): void {
+  dropReadAhead(): void {
     this.#ready = [];
     this.#chunkMessages = CHUNK_MESSAGES_MIN;
   }
 
   async take(): Promise<ReadMessage> {
-    const taken = this.#ready.pop()!;
-    this.place = this.#options.isBackward ? taken.offset : taken.endOffset;
-    if (!taken.isLong) return taken;
-    const { messages } = await this.#read(taken.offset, { count: 1, mayBeLong: true });
+    const next = this.#ready.pop()!;
+    this.position = this.#options.isBackward ? next.offset : next.endOffset;
+    if (!next.isLarge) return next;
+    const { messages } = await this.#read(next.offset, { count: 1, mayBeLarge: true });
     // The message may have been deleted in the meantime.
-    return messages[0] ?? { ...taken, sizeBytes: 0 };
+    return messages[0] ?? { ...next, sizeBytes: 0 };
   }
 
   /** Reads more messages. Returns false if there are none. */
   async fill(): Promise<boolean> {
     const { filter, isBackward, turns } = this.#options;
-    const most = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
+    const countMax = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
     for (let reads = 1;; reads++) {
-      const count = reads === 1 ? Math.min(this.#chunkMessages, most) : FILTERED_CHUNK_MESSAGES;
+      const count = reads === 1 ? Math.min(this.#chunkMessages, countMax) : FILTERED_CHUNK_MESSAGES;
       if (turns.isTimeUp) await turns.nextAfter(++this.#steps.count);
-      const before = this.place;
+      const before = this.position;
       if (isBackward) await this.#readBefore(count);
       else await this.#readAfter(count);
-      this.isAtEnd = this.#ready.length === 0 && this.place === before;
+      this.isAtEnd = this.#ready.length === 0 && this.position === before;
       if (this.isAtEnd) return false;
       // If nothing was buffered, continue: readable messages may follow the skipped ones.
       if (this.#ready.length > 0) return true;
       if (reads < EMPTY_READS_MAX) continue;
       // Return an empty entry, as for a filtered message, so that the caller decides whether to continue.
       const passed = {
-        offset: this.place,
-        endOffset: this.place,
+        offset: this.position,
+        endOffset: this.position,
         timestampMs: isBackward ? Infinity : -Infinity,
       };
-      this.#ready = [{ ...passed, sizeBytes: 0, found: null, unreadable: null, isLong: false }];
+      this.#ready = [{ ...passed, sizeBytes: 0, found: null, unreadable: null, isLarge: false }];
       return true;
     }
   }
 
   async #readAfter(count: number): Promise<void> {
-    const { bytes, end, messages } = await this.#read(this.place, { count });
+    const { bytes, end, messages } = await this.#read(this.position, { count });
     this.#adaptChunk(bytes);
     this.#ready = messages.reverse();
-    if (messages.length === 0) this.place = end;
+    if (messages.length === 0) this.position = end;
   }
 
   /** Reads the messages before the current offset. The oldest are dropped if they exceed the byte limit. */
   async #readBefore(count: number): Promise<void> {
     const { first, stable } = await this.#offsets();
-    const start = Math.max(first, this.place - count);
+    const start = Math.max(first, this.position - count);
     let ready: ReadyMessage[] = [];
     // Track the start of a gap to skip it in one step, because it can span millions of offsets.
     let allBytes = 0, before = start;
-    for (let at = start; at < this.place;) {
-      const { bytes, end, gapStart, messages } = await this.#read(at, { count: this.place - at });
+    for (let at = start; at < this.position;) {
+      const { bytes, end, gapStart, messages } = await this.#read(at, {
+        count: this.position - at,
+      });
       if (at === start) before = Math.max(first, gapStart ?? start);
       allBytes += bytes;
       if (this.#options.turns.isTimeUp) await this.#options.turns.nextAfter(++this.#steps.count);
@@ -235,7 +238,7 @@ class PartitionSource {
     }
     this.#adaptChunk(allBytes);
     this.#ready = ready;
-    if (ready.length === 0) this.place = Math.min(before, this.place);
+    if (ready.length === 0) this.position = Math.min(before, this.position);
   }
 
   /** @param bytes Size of the previous chunk. */
@@ -248,7 +251,7 @@ class PartitionSource {
   /** Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages, filtered or not. */
   async #read(
     offset: number,
-    { count, mayBeLong = false }: { count: number; mayBeLong?: boolean },
+    { count, mayBeLarge = false }: { count: number; mayBeLarge?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
     const { broker, topic: { topicId }, decompression } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
@@ -270,7 +273,7 @@ class PartitionSource {
     if (found.count === 0) return { bytes: 0, end: firstOffset, messages: [] };
     const range = { start: offset, end: Math.min(offset + count, firstOffset + found.count) };
     try {
-      const read = await this.#readSome({ bytes, firstOffset }, { ...range, mayBeLong });
+      const read = await this.#scan({ bytes, firstOffset }, { ...range, mayBeLarge });
       if (read.messages.length > 0 || !this.#options.isBackward) return read;
       return { ...read, gapStart: this.#gapStart({ bytes, firstOffset }, offset) };
     } finally {
@@ -291,9 +294,9 @@ class PartitionSource {
   }
 
   /** Scans records up to the limits. It scans at least one readable message, if there is one. */
-  async #readSome(
+  async #scan(
     records: StoredRecords,
-    { end, mayBeLong, start }: { start: number; end: number; mayBeLong: boolean },
+    { end, mayBeLarge, start }: { start: number; end: number; mayBeLarge: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
     const { filter, decompression } = this.#options;
     const messages: ReadyMessage[] = [];
@@ -310,7 +313,7 @@ class PartitionSource {
             timestampMs: reader.timestampMs,
             sizeBytes: 0,
             found: null,
-            isLong: false,
+            isLarge: false,
             unreadable: { partition: this.partition, firstOffset, lastOffset },
           });
         };
@@ -334,9 +337,9 @@ class PartitionSource {
           }
           bytes += sizeBytes;
           const fits = scan?.fits(reader) ?? true;
-          const isWanted = typeof fits === "boolean" ? fits : await fits;
-          const isLong = !mayBeLong && sizeBytes > this.#maxBytes;
-          messages.push(this.#look(reader, { isLong, isWanted }));
+          const matches = typeof fits === "boolean" ? fits : await fits;
+          const isLarge = !mayBeLarge && sizeBytes > this.#maxBytes;
+          messages.push(this.#convert(reader, { isLarge, matches }));
           if (scan?.isOver) break;
         }
         if (messages.length === 0 && reader.isCut) await decompression.next();
@@ -349,17 +352,17 @@ class PartitionSource {
   }
 
   /** Converts the reader's current message. */
-  #look(
+  #convert(
     reader: MessageReader,
-    { isLong, isWanted }: { isLong: boolean; isWanted: boolean },
+    { isLarge, matches }: { isLarge: boolean; matches: boolean },
   ): ReadyMessage {
     const { offset, sizeBytes, timestampMs } = reader;
-    const place = { offset, endOffset: offset + 1, timestampMs, unreadable: null };
-    if (!isWanted) return { ...place, sizeBytes: 0, found: null, isLong: false };
-    const found = isLong
+    const position = { offset, endOffset: offset + 1, timestampMs, unreadable: null };
+    if (!matches) return { ...position, sizeBytes: 0, found: null, isLarge: false };
+    const found = isLarge
       ? null
-      : messageJson(this.partition, reader.message(), this.#options.longValues);
-    return { ...place, sizeBytes, found, isLong };
+      : messageJson(this.partition, reader.message(), this.#options.largeValues);
+    return { ...position, sizeBytes, found, isLarge };
   }
 
   #offsets(): Promise<{ first: number; stable: number }> {
@@ -370,9 +373,9 @@ class PartitionSource {
 /** Returns the trailing messages that fit in `maxBytes`, and at least one. */
 function lastOf(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] {
   let bytes = 0;
-  const tooLong = messages.findLastIndex(({ sizeBytes }, index) => {
+  const tooLarge = messages.findLastIndex(({ sizeBytes }, index) => {
     bytes += sizeBytes;
     return bytes > maxBytes && index < messages.length - 1;
   });
-  return messages.slice(tooLong + 1);
+  return messages.slice(tooLarge + 1);
 }

@@ -7,12 +7,12 @@ import { DecompressionBudget } from "../../records/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import { testBudgets } from "../../../tests/helpers/protocols/mod.ts";
-import { MergedReader, type Places } from "./merged_reader.ts";
+import { MergedReader, type ReadOffsets } from "./merged_reader.ts";
 import type { MessageFilter } from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
 
-/** Times of messages: for each partition its batches. */
+/** Message timestamps, by partition and batch. */
 type Times = readonly (readonly (readonly number[])[])[];
 
 async function topicOf(times: Times): Promise<{ broker: MemoryBroker; topicId: string }> {
@@ -35,19 +35,19 @@ async function topicOf(times: Times): Promise<{ broker: MemoryBroker; topicId: s
 }
 
 interface ReadOptions {
-  places: Places;
+  places: ReadOffsets;
   isBackward?: boolean;
   filter?: MessageFilter | null;
 }
 
-/** Reads to the end. Returns the values, and whether the places agree with them. */
+/** Reads to the end. Returns the message values. */
 async function readAll(
   { broker, topicId }: Awaited<ReturnType<typeof topicOf>>,
   { filter = null, isBackward = false, places }: ReadOptions,
 ): Promise<string[]> {
   const clock = new RealClock();
   const { turns } = testBudgets(clock);
-  // So small that each batch must wait for the one before it.
+  // This limit is so small that only one batch is buffered at a time.
   const decompression = new TightDecompression(clock, 1);
   const reader = new MergedReader({
     broker,
@@ -73,7 +73,7 @@ const TIMES = fc.array(
   { minLength: 1, maxLength: 4 },
 );
 
-Deno.test("MergedReader lets its caller stop among many aborted messages", async () => {
+Deno.test("MergedReader returns control to its caller during a long run of aborted messages", async () => {
   const gap = new RecordBatchBuilder();
   gap.addBatch(new Uint8Array(0), { messages: 1, timestampMs: 0, isBlank: true });
   const broker = {
@@ -96,11 +96,11 @@ Deno.test("MergedReader lets its caller stop among many aborted messages", async
   assert.ok(reader.places.get(0)! > 0);
 });
 
-Deno.test("MergedReader reads each partition in its order, and the earliest message first", async () => {
+Deno.test("MergedReader preserves partition order and returns the earliest message first", async () => {
   await fc.assert(fc.asyncProperty(TIMES, async (times) => {
     const topic = await topicOf(times);
     const values = await readAll(topic, { places: new Map(times.map((_, index) => [index, 0])) });
-    // What a merge does, done naively.
+    // A naive reference merge.
     const left = times.map((batches) => batches.flat().map((time, at) => ({ time, at })));
     const expected: string[] = [];
     while (left.some((partition) => partition.length > 0)) {
@@ -114,11 +114,13 @@ Deno.test("MergedReader reads each partition in its order, and the earliest mess
   }));
 });
 
-Deno.test("MergedReader finds the same messages backwards", async () => {
+Deno.test("MergedReader returns the same messages when reading backward", async () => {
   await fc.assert(fc.asyncProperty(TIMES, async (times) => {
     const topic = await topicOf(times);
-    const starts: Places = new Map(times.map((_, index) => [index, 0]));
-    const ends: Places = new Map(times.map((batches, index) => [index, batches.flat().length]));
+    const starts: ReadOffsets = new Map(times.map((_, index) => [index, 0]));
+    const ends: ReadOffsets = new Map(
+      times.map((batches, index) => [index, batches.flat().length]),
+    );
     const forwards = await readAll(topic, { places: starts });
     const backwards = await readAll(topic, { places: ends, isBackward: true });
     assert.deepEqual(backwards.toSorted(), forwards.toSorted());
@@ -129,9 +131,9 @@ Deno.test("MergedReader finds the same messages backwards", async () => {
   }));
 });
 
-Deno.test("MergedReader skips what the filter leaves out, and what was deleted", async () => {
+Deno.test("MergedReader skips filtered and deleted messages", async () => {
   const topic = await topicOf([[[1, 2, 3, 4], [5, 6]]]);
-  const places: Places = new Map([[0, 0]]);
+  const places: ReadOffsets = new Map([[0, 0]]);
   const filter: MessageFilter = function* ({ offset }) {
     yield;
     return offset % 2 === 1;
@@ -139,11 +141,11 @@ Deno.test("MergedReader skips what the filter leaves out, and what was deleted",
   assert.deepEqual(await readAll(topic, { places, filter }), ["0/1", "0/3", "0/5"]);
   await topic.broker.deleteRecords("logs", 3);
   assert.deepEqual(await readAll(topic, { places }), ["0/3", "0/4", "0/5"]);
-  const ends: Places = new Map([[0, 6]]);
+  const ends: ReadOffsets = new Map([[0, 6]]);
   assert.deepEqual(await readAll(topic, { places: ends, isBackward: true }), ["0/5", "0/4", "0/3"]);
 });
 
-Deno.test("MergedReader doesn't ask an empty partition for each message of another one", async () => {
+Deno.test("MergedReader doesn't poll an empty partition for each message of another one", async () => {
   const { broker, topicId } = await topicOf([[], [Array.from({ length: 90 }, () => 1)], []]);
   let asked = 0;
   const fetch = broker.fetch.bind(broker);
@@ -151,7 +153,7 @@ Deno.test("MergedReader doesn't ask an empty partition for each message of anoth
     asked++;
     return fetch(...args);
   };
-  const places: Places = new Map([[0, 0], [1, 0], [2, 0]]);
+  const places: ReadOffsets = new Map([[0, 0], [1, 0], [2, 0]]);
   assert.equal((await readAll({ broker, topicId }, { places })).length, 90);
   assert.ok(asked < 30, `${asked} times`);
 });
@@ -160,19 +162,19 @@ function offsetOf(value: string): number {
   return Number(value.split("/")[1]);
 }
 
-Deno.test("MergedReader looks only at a few long messages at once, however short they are when compressed", async () => {
+Deno.test("MergedReader decodes only a few large messages at a time, regardless of their compressed size", async () => {
   const { broker, topicId } = await topicOf([[]]);
   const value = new Uint8Array(300_000);
   const messages = Array.from({ length: 40 }, (_, offset) => (
     { offset, timestampMs: 1, key: null, value, headers: [] }
   ));
   const batch = encodeBatch(messages, { leaderEpoch: 0, crc32c: crc32cByTables });
-  // Like a compressed batch, it is read as a whole.
+  // This batch is read as a unit, like a compressed one.
   await broker.openAppends().append("logs", batch);
   const clock = new RealClock();
   const { turns } = testBudgets(clock);
   for (const isBackward of [false, true]) {
-    let looks = 0;
+    let reads = 0;
     const reader = new MergedReader({
       broker,
       isBackward,
@@ -181,22 +183,22 @@ Deno.test("MergedReader looks only at a few long messages at once, however short
       places: new Map([[0, isBackward ? messages.length : 0]]),
       *filter() {
         yield;
-        return ++looks > 0;
+        return ++reads > 0;
       },
       decompression: new DecompressionBudget(clock),
     });
     assert.equal((await reader.next())?.offset, isBackward ? messages.length - 1 : 0);
-    assert.ok(looks <= 10, `${looks}`);
+    assert.ok(reads <= 10, `${reads}`);
   }
 });
 
-Deno.test("MergedReader names messages that can't be read, in their place", async () => {
+Deno.test("MergedReader reports unreadable messages at their offsets", async () => {
   const { broker, topicId } = await topicOf([[[1, 2], [3, 4, 5], [6]]]);
   const fetch = broker.fetch.bind(broker);
   broker.fetch = async (...args) => {
     const found = await fetch(...args);
     const reader = new RecordReader(found.bytes);
-    // The second batch says that it is compressed.
+    // The second batch is falsely marked as compressed.
     while (reader.next()) if (reader.positions === 3) found.bytes[reader.start + 22] = 1;
     return found;
   };
@@ -223,7 +225,7 @@ Deno.test("MergedReader names messages that can't be read, in their place", asyn
   assert.deepEqual(await placesOf(true), ["5", "2-4", "1", "0"]);
 });
 
-Deno.test("MergedReader.forget() drops what was read ahead, and no message", async () => {
+Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messages", async () => {
   const { broker, topicId } = await topicOf([[[1, 3, 5], [7]], [[2, 4], [6]]]);
   const clock = new RealClock();
   const { turns } = testBudgets(clock);
@@ -239,7 +241,7 @@ Deno.test("MergedReader.forget() drops what was read ahead, and no message", asy
   const times: number[] = [];
   for (let read; (read = await reader.next()) !== null;) {
     times.push(read.timestampMs);
-    reader.forget();
+    reader.dropReadAhead();
   }
   assert.deepEqual(times, [1, 2, 3, 4, 5, 6, 7]);
 });

@@ -68,9 +68,9 @@ function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<vo
 }
 
 /** Moves an index back to the first byte of its UTF-8 character, by at most three bytes. */
-function characterStartAt(utf8: Uint8Array, place: number): number {
-  let start = place;
-  while (start < utf8.length && start > place - 3 && (utf8[start]! & 0xc0) === 0x80) start--;
+function characterStartAt(utf8: Uint8Array, index: number): number {
+  let start = index;
+  while (start < utf8.length && start > index - 3 && (utf8[start]! & 0xc0) === 0x80) start--;
   return start;
 }
 
@@ -80,19 +80,19 @@ function folded(text: string): string {
 }
 
 function parseCondition(text: string): (json: unknown) => boolean {
-  const [, path = "", operator = "", wanted = ""] = CONDITION.exec(text)!;
+  const [, path = "", operator = "", operand = ""] = CONDITION.exec(text)!;
   const keys = path.trim().split(".");
-  const number = decimalFrom(wanted.trim());
+  const number = decimalFrom(operand.trim());
   /** Compares numbers with numbers, and strings (such as times) with strings. Returns `null` for other types. */
   const compare = (value: unknown): number | null => {
     const isNumber = typeof value === "number" || value instanceof ExactNumber;
     if (isNumber) return number && compareDecimals(decimalFrom(`${value}`)!, number);
     if (typeof value !== "string" || number !== null) return null;
-    return value < wanted ? -1 : Number(value > wanted);
+    return value < operand ? -1 : Number(value > operand);
   };
   return (json) => {
     const value = keys.reduce<unknown>(memberOf, json);
-    const isEqual = () => compare(value) === 0 || textOf(value) === wanted;
+    const isEqual = () => compare(value) === 0 || textOf(value) === operand;
     if (operator === "=") return isEqual();
     if (operator === "!=") return value !== undefined && !isEqual();
     const order = compare(value);

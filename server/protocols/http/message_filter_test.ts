@@ -13,7 +13,7 @@ function fits(query: FilterQuery, value: string | null, key: string | null = nul
   }
 }
 
-Deno.test("filterOf() finds a text in the key or value, in capitals or not", () => {
+Deno.test("filterOf() matches a substring of the key or value, ignoring case", () => {
   assert.equal(filterOf({}), null);
   assert.equal(fits({ filter: "Time" }, "a TIMEOUT happened"), true);
   assert.equal(fits({ filter: "alice" }, null, "user-alice"), true);
@@ -45,12 +45,12 @@ Deno.test("filterOf() compares the fields of a JSON value", () => {
   }
 });
 
-Deno.test("filterOf() passes over values that are nested too deeply", () => {
+Deno.test("filterOf() skips values that are nested too deeply", () => {
   const deep = `{"a":${"[".repeat(50_000)}${"]".repeat(50_000)}}`;
   assert.equal(fits({ field: ["a=1"] }, deep), false);
 });
 
-Deno.test("filterOf() finds ids of 64 bits exactly", () => {
+Deno.test("filterOf() compares 64-bit ids exactly", () => {
   const value = '{"id":1234567890123456789,"in":{"id":1234567890123456789}}';
   assert.equal(fits({ field: ["id=1234567890123456789"] }, value), true);
   assert.equal(fits({ field: ["id=1234567890123456788"] }, value), false);
@@ -58,7 +58,7 @@ Deno.test("filterOf() finds ids of 64 bits exactly", () => {
   assert.equal(fits({ field: ['in={"id":1234567890123456789}'] }, value), true);
 });
 
-Deno.test("filterOf() finds decimals exactly, however they are written", () => {
+Deno.test("filterOf() compares decimals exactly, regardless of notation", () => {
   const value = '{"amount":12345678901234567.89,"price":1.10,"huge":1e400}';
   const cases: [string, boolean][] = [
     ["amount=12345678901234567.89", true],
@@ -78,14 +78,14 @@ Deno.test("filterOf() finds decimals exactly, however they are written", () => {
   }
 });
 
-Deno.test("filterOf() doesn't parse values that would hold up the node", () => {
+Deno.test("filterOf() doesn't parse values that would block the event loop", () => {
   const long = (count: number) => `{"a":1,"b":[${"[],".repeat(count)}0]}`;
   assert.equal(fits({ field: ["a=1"] }, long(40_000)), true);
   assert.equal(fits({ field: ["a=1"] }, long(60_000)), false);
   assert.equal(fits({ field: ["a=1"] }, `{"a":1,"b":"${"x".repeat(5_000_000)}"}`), false);
 });
 
-Deno.test("filterOf() finds a text that spans two steps, wherever its characters are cut", () => {
+Deno.test("filterOf() matches a substring that spans two steps, even if a character is split", () => {
   for (let before = 65_520; before <= 65_536; before++) {
     assert.ok(fits({ filter: "οδυσσευς 🚢" }, `${"x".repeat(before)}ΟΔΥΣΣΕΥΣ 🚢`), `${before}`);
   }

@@ -53,8 +53,8 @@ const LONG_BYTES = 64 * 1024;
 /** Maximum fraction of control characters in a large value that is sent as a string. */
 export const ESCAPED_SHARE_MAX = 0.1;
 
-/** Collects large values and returns a placeholder for each (long_values.ts). */
-export interface LongValueSink {
+/** Collects large values and returns a placeholder for each (large_values.ts). */
+export interface LargeValueSink {
   add(bytes: Uint8Array): string;
 }
 
@@ -64,21 +64,21 @@ const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /**
  * Converts a stored message to JSON. The result holds no references to the message's buffer.
  *
- * @param longValues Collects keys and values above 1 MiB. Without it, they are converted immediately.
+ * @param largeValues Collects keys and values above 1 MiB. Without it, they are converted immediately.
  */
 export function messageJson(
   partition: number,
   message: StoredMessage,
-  longValues?: LongValueSink,
+  largeValues?: LargeValueSink,
 ): Message {
   const { headers, key, offset, timestampMs, value } = message;
   return {
     partition,
     offset,
     time: timeText(timestampMs),
-    key: bytesJson(key, longValues),
-    value: bytesJson(value, longValues),
-    headers: headers.map(({ name, value }) => ({ name, value: bytesJson(value, longValues) })),
+    key: bytesJson(key, largeValues),
+    value: bytesJson(value, largeValues),
+    headers: headers.map(({ name, value }) => ({ name, value: bytesJson(value, largeValues) })),
   };
 }
 
@@ -112,9 +112,12 @@ export function bytesOf(json: Bytes | null): Uint8Array | null {
   return typeof json === "string" ? ENCODER.encode(json) : Uint8Array.fromBase64(json.base64);
 }
 
-function bytesJson(bytes: Uint8Array | null, longValues: LongValueSink | undefined): Bytes | null {
+function bytesJson(
+  bytes: Uint8Array | null,
+  largeValues: LargeValueSink | undefined,
+): Bytes | null {
   if (bytes === null) return null;
-  if (bytes.length > READ_BYTES_MAX && longValues !== undefined) return longValues.add(bytes);
+  if (bytes.length > READ_BYTES_MAX && largeValues !== undefined) return largeValues.add(bytes);
   if (bytes.length > LONG_BYTES && isMostlyEscaped(bytes)) return { base64: bytes.toBase64() };
   try {
     return DECODER.decode(bytes);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { messageJson } from "./message_json.ts";
 
-Deno.test("timeMsOf() takes times without a zone for UTC, wherever the node is", async () => {
+Deno.test("timeMsOf() interprets a time without an offset as UTC, regardless of the node's time zone", async () => {
   const code = `import { timeMsOf } from "${import.meta.resolve("./message_json.ts")}";
     const times = ["2026-12-20T22:50", "2026-12-20T22:50:00.5Z", "2026-12-20T22:50-05:00", "2026-12-20", "17"];
     console.log(JSON.stringify(times.map(timeMsOf)));`;
-  // ⛔ In a process of its own: the zone of this one is that of all tests that run now.
+  // ⛔ Use a subprocess, because changing this process's time zone would affect all concurrent tests.
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["eval", code],
     env: { TZ: "America/New_York" },
@@ -19,7 +19,7 @@ Deno.test("timeMsOf() takes times without a zone for UTC, wherever the node is",
   ]);
 });
 
-Deno.test("messageJson() writes long values as bytes that would be six times as long as a text", () => {
+Deno.test("messageJson() uses Base64 for large values that JSON escaping would expand sixfold", () => {
   const valueOf = (value: Uint8Array) =>
     messageJson(0, { offset: 0, timestampMs: 0, key: null, value, headers: [] }).value;
   assert.equal(valueOf(new Uint8Array(3)), "\0\0\0");

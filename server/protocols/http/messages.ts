@@ -24,6 +24,7 @@ import {
   type Selection,
 } from "./page_cursor.ts";
 import { HttpError } from "./problems.ts";
+import { ReadReservation, UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { mustDescribe } from "./topics.ts";
@@ -40,8 +41,6 @@ import {
 
 /** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
 const PAGE_BYTES_MAX = 4 * READ_BYTES_MAX;
-/** Maximum page size while the budget for large responses is exhausted, in bytes. */
-const SMALL_PAGE_BYTES = 16 * 1024;
 /** Maximum time that a request scans for messages that match its filter, in milliseconds. */
 const SCAN_MS_MAX = 1000;
 
@@ -75,7 +74,7 @@ export const MessagePage = z.object({
 export type MessagePage = z.infer<typeof MessagePage>;
 
 /** A page cursor from an earlier response (page_cursor.ts). */
-const place = z.string().max(4000);
+const pageCursor = z.string().max(4000);
 /** ISO 8601 or Unix milliseconds. */
 const TIME =
   /^(\d{1,15}|\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(T([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,9})?)?(Z|[+-][01]\d:[0-5]\d)?)?)$/;
@@ -91,7 +90,7 @@ const selection = {
     .describe(
       "Start at the first message at or after this time: ISO 8601 (UTC by default) or Unix milliseconds",
     ),
-  after: place.optional()
+  after: pageCursor.optional()
     .describe("The `after` cursor of an earlier page. It overrides `offset` and `time`"),
   filter: z.string().max(1000).optional().describe("A substring of the key or value"),
   field: z.preprocess(
@@ -112,7 +111,7 @@ const selection = {
 /** Query parameters of a page request. */
 const MessagesQuery = z.object({
   ...selection,
-  before: place.optional()
+  before: pageCursor.optional()
     .describe("The `before` cursor of an earlier page"),
   count: integer(1, 1000).default(50),
 });
@@ -147,7 +146,7 @@ const followMessages = createRoute({
   request: {
     params: TopicPath,
     query: LiveQuery,
-    headers: z.object({ "last-event-id": place.optional() }),
+    headers: z.object({ "last-event-id": pageCursor.optional() }),
   },
   responses: {
     200: { description: "Events", content: { "text/event-stream": { schema: z.string() } } },
@@ -197,7 +196,7 @@ export function messageRoutes(parts: HttpParts): App {
       broker,
       query,
       topic: context.req.valid("param").topic,
-      aheadBytesMax: bytesMax,
+      aheadBytesMax: () => bytesMax,
     });
     return context.json(
       await readPage(reading, { bytesMax, clock: session.client.clock, count: query.count }),
@@ -209,15 +208,22 @@ export function messageRoutes(parts: HttpParts): App {
     const { "last-event-id": lastId } = context.req.valid("header");
     const query = { ...context.req.valid("query"), ...(lastId && { after: lastId }) };
     const broker = context.var.access.broker();
-    const { reader, selection: { isWhole }, topic } = await beginReading(parts, context.env, {
-      broker,
-      query,
-      topic: context.req.valid("param").topic,
-      isLive: true,
-    });
+    const reservation = new ReadReservation(session.client, context.req.raw.signal);
+    const { reader, selection: { isAllPartitions }, topic } = await beginReading(
+      parts,
+      context.env,
+      {
+        broker,
+        query,
+        topic: context.req.valid("param").topic,
+        isLive: true,
+        aheadBytesMax: () => reservation.reserve(READ_BYTES_MAX),
+      },
+    );
     const ended = AbortSignal.any([session.finishing, context.req.raw.signal]);
     const { clock } = session.client;
-    const body = liveEvents({ broker, clock, ended, isWhole, reader, topic });
+    const onIdle = () => reservation.shrink(0);
+    const body = liveEvents({ broker, clock, ended, isAllPartitions, onIdle, reader, topic });
     // Disable nginx's response buffering, which would delay the events.
     const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
     return context.body(body, 200, headers);
@@ -226,8 +232,8 @@ export function messageRoutes(parts: HttpParts): App {
     const { session } = context.env;
     const { topic } = context.req.valid("param");
     const { key, partition } = context.req.valid("query");
-    const { "idempotency-key": givenKey } = context.req.valid("header");
-    const idempotencyKey = givenKey && `${context.var.access.keyScope}\n${givenKey}`;
+    const { "idempotency-key": clientKey } = context.req.valid("header");
+    const idempotencyKey = clientKey && `${context.var.access.keyScope}\n${clientKey}`;
     const type = mediaTypeOf(context.req.header("content-type"));
     const { clock } = session.client;
     const broker = context.var.access.broker();
@@ -278,9 +284,9 @@ interface Reading {
 
 async function beginReading(
   parts: HttpParts,
-  { longValues, session: { client: { budgets } } }: AppEnv["Bindings"],
+  { largeValues, session: { client: { budgets } } }: AppEnv["Bindings"],
   { aheadBytesMax, broker, isLive = false, query, topic: name }: {
-    aheadBytesMax?: number;
+    aheadBytesMax: () => number;
     broker: Broker;
     isLive?: boolean;
     query: LiveQuery & { before?: string | undefined };
@@ -300,8 +306,8 @@ async function beginReading(
     filter,
     turns: budgets.turns,
     decompression: parts.decompression,
-    longValues,
-    ...(aheadBytesMax && { aheadBytesMax }),
+    largeValues,
+    aheadBytesMax,
   });
   return {
     isBackward,
@@ -317,15 +323,15 @@ async function startOf(
   topic: TopicDescription,
   { after, before, offset, partition, time }: LiveQuery & { before?: string | undefined },
 ): Promise<Selection> {
-  const place = after ?? before;
-  if (place !== undefined) return parsePageCursor(place, topic);
+  const pageCursor = after ?? before;
+  if (pageCursor !== undefined) return parsePageCursor(pageCursor, topic);
   const partitions = partitionsOf(topic, partition);
   const places = offset !== undefined
     ? new Map(partitions.map((partition) => [partition, offset]))
     : time !== undefined
     ? await pagePositionsAt(broker, topic, { partitions, time })
     : await endsOf(broker, topic, partitions);
-  return { places, isWhole: partition === undefined };
+  return { places, isAllPartitions: partition === undefined };
 }
 
 async function readPage(
@@ -362,13 +368,13 @@ async function readPage(
 
 /** Returns the current page size limit, in bytes. */
 export function pageBytes(budget: BufferBudget): number {
-  return budget.has(PAGE_BYTES_MAX) ? PAGE_BYTES_MAX : SMALL_PAGE_BYTES;
+  return budget.has(PAGE_BYTES_MAX) ? PAGE_BYTES_MAX : UNRESERVED_READ_BYTES;
 }
 
 /** Reserves memory for a page until the response is sent. Returns the page size limit, which is small if that fails. */
 export function takeBytes({ budgets, guard }: AcceptedClient, closed: AbortSignal): number {
   const budget = budgets.responses;
-  if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;
+  if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return UNRESERVED_READ_BYTES;
   guard.detach(untilAborted([closed]).then(() => budget.give(PAGE_BYTES_MAX)));
   return PAGE_BYTES_MAX;
 }

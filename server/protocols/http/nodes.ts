@@ -36,8 +36,8 @@ export const Node = z.object({
   isLive: z.boolean(),
   isDraining: z.boolean().describe("Whether the node is being removed"),
   isDeclaredLost: z.boolean().describe("Whether an operator declared the node permanently lost"),
-  leads: count.describe("Number of open segments that the node leads"),
-  holds: count.describe("Number of segment replicas on the node"),
+  leaderCount: count.describe("Number of open segments that the node leads"),
+  replicaCount: count.describe("Number of segment replicas on the node"),
   version: z.string().nullable(),
   isDiskFull: z.boolean().nullable(),
   storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
@@ -244,15 +244,15 @@ export function nodeRoutes(): App {
   app.openapi(getCluster, async (context) => {
     const broker = context.var.access.broker();
     const { clock, listener } = context.env.session.client;
-    const [asked, overview, { statuses, nodes }] = await Promise.all([
+    const [local, overview, { statuses, nodes }] = await Promise.all([
       broker.status(),
       broker.overview(),
-      lookAt(broker, listener),
+      describeNodes(broker, listener),
     ]);
     const { partitions, recent, segments, topics, troubled, unhealthyCount, urgentCount } =
       overview;
     const problems = problemsOf({
-      asked,
+      asked: local,
       statuses: statuses.values(),
       nodes,
       partitions: troubled,
@@ -272,9 +272,9 @@ export function nodeRoutes(): App {
       });
     }
     return context.json({
-      id: asked.clusterId,
+      id: local.clusterId,
       time: new Date(clock.wallMs()).toISOString(),
-      servedBy: asked.id,
+      servedBy: local.id,
       expectedNodes: overview.expectedNodes,
       nodes: nodes.map((node) => nodeOf(node, statuses.get(node.id))),
       topicCount: topics,
@@ -285,7 +285,7 @@ export function nodeRoutes(): App {
       backgroundJobs: [...statuses.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
       tieredStorage: [
         ...verificationLines([...statuses.values()]),
-        ...tieredStorageLines(asked.tieredStorage),
+        ...tieredStorageLines(local.tieredStorage),
       ],
       segments: recent.map(segmentsOf),
     }, 200);
@@ -299,14 +299,14 @@ export function nodeRoutes(): App {
   });
   app.openapi(listNodes, async (context) => {
     const { listener } = context.env.session.client;
-    const { statuses, nodes } = await lookAt(context.var.access.broker(), listener);
+    const { statuses, nodes } = await describeNodes(context.var.access.broker(), listener);
     const page = pageOf(
       nodes,
       ({ id }) => `${id}`.padStart(ID_DIGITS, "0"),
       context.req.valid("query"),
     );
     const items = page.items.map((node) => nodeOf(node, statuses.get(node.id)));
-    return context.json({ ...page.place, nodes: items }, 200);
+    return context.json({ ...page.paging, nodes: items }, 200);
   });
   app.openapi(getNode, async (context) => {
     const { listener } = context.env.session.client;
@@ -347,12 +347,12 @@ async function oldTransactions(
   }]);
 }
 
-interface Look {
+interface NodesView {
   nodes: readonly NodeReport[];
   statuses: ReadonlyMap<number, NodeStatus>;
 }
 
-async function lookAt(broker: Broker, listener: number): Promise<Look> {
+async function describeNodes(broker: Broker, listener: number): Promise<NodesView> {
   const [nodes, statuses] = await Promise.all([broker.nodes(listener), broker.allStatuses()]);
   return { nodes, statuses: new Map(statuses.map((one) => [one.id, one])) };
 }
@@ -361,7 +361,7 @@ async function findNode(
   broker: Broker,
   { id, listener }: { id: number; listener: number },
 ): Promise<Node> {
-  const { statuses, nodes } = await lookAt(broker, listener);
+  const { statuses, nodes } = await describeNodes(broker, listener);
   const node = nodes.find((node) => node.id === id);
   if (node === undefined) throw new HttpError(404, "unknownNode", `node ${id} not found`);
   return nodeOf(node, statuses.get(id));

@@ -5,6 +5,8 @@
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
+import type { Scheduler } from "../../../world/mod.ts";
+import type { Broker } from "../../broker/mod.ts";
 import { errorCodeOf } from "../../common/mod.ts";
 import { NON_MEMBER } from "../../features/groups/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
@@ -21,6 +23,9 @@ import {
   TopicPath,
 } from "./schemas.ts";
 import { mustDescribe } from "./topics.ts";
+
+/** Maximum number of partition lookups that one request starts per event loop turn. */
+const LOOKUPS_PER_TURN = 500;
 
 const TopicOffsets = z.object({
   topicId: z.string(),
@@ -75,14 +80,7 @@ export function offsetRoutes(): App {
     const { topic } = context.req.valid("param"), { group, partition } = context.req.valid("query");
     const broker = context.var.access.broker();
     const names = await broker.partitions.allOf(partitionIn(topic, partition));
-    const ranges = await Promise.all(
-      names.map((name) =>
-        broker.offsets(name).catch(async (error) => {
-          if (errorCodeOf(error) !== "unavailable") throw error;
-          return { first: await broker.firstOffset(name), stable: null, topicId: null };
-        })
-      ),
-    );
+    const ranges = await findRanges(broker, names, context.env.session.client.budgets.turns);
     // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or commit fails.
     const topicId = ranges[0]!.topicId ?? (await mustDescribe(broker, topic)).topicId;
     const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
@@ -117,4 +115,24 @@ export function offsetRoutes(): App {
     return context.body(null, 204);
   });
   return app;
+}
+
+/**
+ * Looks up the offsets of partitions, yielding between groups of them. The groups run concurrently, so an unavailable
+ * leader costs one timeout instead of one per group.
+ */
+async function findRanges(broker: Broker, names: readonly string[], turns: Scheduler) {
+  const findRange = (name: string) =>
+    broker.offsets(name).catch(async (error) => {
+      if (errorCodeOf(error) !== "unavailable") throw error;
+      return { first: await broker.firstOffset(name), stable: null, topicId: null };
+    });
+  const groups = [];
+  for (let start = 0; start < names.length; start += LOOKUPS_PER_TURN) {
+    if (start > 0) await turns.next("request");
+    const group = Promise.all(names.slice(start, start + LOOKUPS_PER_TURN).map(findRange));
+    group.catch(() => {}); // prevents an unhandled rejection before the group is awaited
+    groups.push(group);
+  }
+  return (await Promise.all(groups)).flat();
 }

@@ -10,24 +10,24 @@
 import type { Broker, TopicDescription } from "../../broker/mod.ts";
 import { TopicRecreatedError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
-import type { Places } from "./merged_reader.ts";
+import type { ReadOffsets } from "./merged_reader.ts";
 import { timeMsOf } from "./message_json.ts";
 import { HttpError } from "./problems.ts";
 
 /** Maximum number of partitions per cursor. Each page reads all of them, and the cursor lists all of them. */
-const TOGETHER_MAX = 100;
+const MERGED_PARTITIONS_MAX = 100;
 
 /** A decoded page cursor. */
 export interface Selection {
   /** Read offsets by partition. */
-  readonly places: Places;
+  readonly places: ReadOffsets;
   /** Whether all partitions are selected, including those added later. */
-  readonly isWhole: boolean;
+  readonly isAllPartitions: boolean;
 }
 
 /** Encodes a page cursor. */
-export function formatPageCursor({ isWhole, places }: Selection, topicId: string): string {
-  const mark = isWhole && places.size === 1 ? "0" : "";
+export function formatPageCursor({ isAllPartitions, places }: Selection, topicId: string): string {
+  const mark = isAllPartitions && places.size === 1 ? "0" : "";
   const list = [...places].map(([partition, offset]) => `${partition}:${offset}`).join();
   return `${mark}${list}@${topicId}`;
 }
@@ -36,24 +36,24 @@ export function formatPageCursor({ isWhole, places }: Selection, topicId: string
 export function parsePageCursor(text: string, topic: TopicDescription): Selection {
   const [, list, topicId] = /^(\d{1,5}:\d{1,16}(?:,\d{1,5}:\d{1,16})*)@([\da-f-]+)$/.exec(text) ??
     [];
-  const places: Places = new Map(
-    (list ?? "").split(",").map((place) => place.split(":").map(Number) as [number, number]),
+  const places: ReadOffsets = new Map(
+    (list ?? "").split(",").map((pair) => pair.split(":").map(Number) as [number, number]),
   );
   const isKnown = [...places].every(([partition, offset]) =>
     topic.partitions[partition] !== undefined && Number.isSafeInteger(offset)
   );
-  if (list === undefined || !isKnown || places.size > TOGETHER_MAX) {
+  if (list === undefined || !isKnown || places.size > MERGED_PARTITIONS_MAX) {
     throw new HttpError(400, "invalidRequest", `invalid cursor ${text} for topic ${topic.name}`);
   }
   if (topicId !== topic.topicId) throw new TopicRecreatedError(topic.name);
-  const isWhole = places.size > 1 || text.startsWith("00:");
-  if (isWhole) {
+  const isAllPartitions = places.size > 1 || text.startsWith("00:");
+  if (isAllPartitions) {
     for (const partition of partitionsOf(topic, undefined)) {
       // A new partition is read from the start.
       if (!places.has(partition)) places.set(partition, 0);
     }
   }
-  return { places, isWhole };
+  return { places, isAllPartitions };
 }
 
 /** Returns the partitions to read. @throws {HttpError} */
@@ -64,11 +64,11 @@ export function partitionsOf(topic: TopicDescription, partition: number | undefi
     const detail = `${topic.name} has no partition ${partition}: expected 0 to ${all.length - 1}`;
     throw new HttpError(404, "unknownTopic", detail);
   }
-  if (all.length <= TOGETHER_MAX) return all;
+  if (all.length <= MERGED_PARTITIONS_MAX) return all;
   throw new HttpError(
     400,
     "partitionNeeded",
-    `${topic.name} has ${all.length} partitions, but a request can read at most ${TOGETHER_MAX}: ` +
+    `${topic.name} has ${all.length} partitions, but a request can read at most ${MERGED_PARTITIONS_MAX}: ` +
       `select one with \`partition\``,
   );
 }
@@ -78,7 +78,7 @@ export function endsOf(
   broker: Broker,
   topic: TopicDescription,
   partitions: readonly number[],
-): Promise<Places> {
+): Promise<ReadOffsets> {
   return pagePositionsBy(partitions, async (partition) => {
     return (await broker.offsets(partitionName(topic.name, partition), topic.topicId)).stable;
   });
@@ -89,7 +89,7 @@ export function pagePositionsAt(
   broker: Broker,
   topic: TopicDescription,
   { partitions, time }: { partitions: readonly number[]; time: string },
-): Promise<Places> {
+): Promise<ReadOffsets> {
   const timeMs = timeMsOf(time);
   if (Number.isNaN(timeMs)) {
     const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
@@ -104,10 +104,10 @@ export function pagePositionsAt(
 
 async function pagePositionsBy(
   partitions: readonly number[],
-  placeOf: (partition: number) => Promise<number>,
-): Promise<Places> {
+  offsetOf: (partition: number) => Promise<number>,
+): Promise<ReadOffsets> {
   const places = await Promise.all(
-    partitions.map(async (partition) => [partition, await placeOf(partition)] as const),
+    partitions.map(async (partition) => [partition, await offsetOf(partition)] as const),
   );
   return new Map(places);
 }

@@ -103,17 +103,17 @@ export function explained(error: unknown, more: string): HttpError {
 
 /** Converts an error to problem details. */
 export function problemOf(error: unknown): Problem {
-  const { code, status } = placeOf(error);
-  const isOwn = error instanceof HttpError || error instanceof HTTPException;
+  const { code, status } = classify(error);
+  const isHttpError = error instanceof HttpError || error instanceof HTTPException;
   const detail = status === 415 && !(error instanceof HttpError)
     ? "expected Content-Type: application/json"
-    : isOwn
+    : isHttpError
     ? error.message
     : wireMessage(error);
   return { title: TITLES[status] ?? "", status, detail, code };
 }
 
-function placeOf(error: unknown): { code: string; status: number } {
+function classify(error: unknown): { code: string; status: number } {
   if (error instanceof HttpError) return error;
   if (error instanceof HTTPException) return { code: "invalidRequest", status: error.status };
   if (error instanceof GroupError) {

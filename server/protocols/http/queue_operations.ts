@@ -62,7 +62,7 @@ export type DeadLetter = z.infer<typeof DeadLetter>;
 /** A page of dead letters, oldest first. */
 export const DeadLetterPage = z.object({
   topic: z.string().describe("The dead-letter topic; empty if the queue has none"),
-  letters: z.array(DeadLetter),
+  deadLetters: z.array(DeadLetter),
   next: count.nullable().describe(
     "`from` for the next page, even if this page is empty; null on the last page",
   ),
@@ -137,11 +137,11 @@ export function queueOperationRoutes(): App {
   app.openapi(listDeadLetters, async (context) => {
     const { queues } = context.var.access.broker();
     const page = await queues.deadLetters(context.req.valid("param"), context.req.valid("query"));
-    const letters = page.letters.map(({ timestampMs, ...letter }) => ({
-      ...letter,
+    const deadLetters = page.deadLetters.map(({ timestampMs, ...deadLetter }) => ({
+      ...deadLetter,
       time: timeText(timestampMs),
     }));
-    return context.json({ ...page, letters }, 200);
+    return context.json({ ...page, deadLetters }, 200);
   });
   app.openapi(redriveSingle, async (context) => {
     const { queues } = context.var.access.broker();

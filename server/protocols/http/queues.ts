@@ -22,7 +22,7 @@ import {
   type Taken,
   unknownQueue,
 } from "../../features/queues/mod.ts";
-import { type LongValueSink, Message, messageJson, timeText } from "./message_json.ts";
+import { type LargeValueSink, Message, messageJson, timeText } from "./message_json.ts";
 import { pageBytes, takeBytes } from "./messages.ts";
 import { HttpError, problemOf } from "./problems.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
@@ -62,7 +62,7 @@ export const Jobs = z.object({
   jobs: z.array(Job),
   leaseMs: count.describe("Lease duration. No other worker receives the jobs during it"),
   attemptsMax: count.describe("The queue's `share.delivery.count.limit`"),
-  alone: z.boolean().describe(
+  isolated: z.boolean().describe(
     "Whether the single job is an isolated retry. The process should run no other job concurrently",
   ),
   afterExpiry: z.boolean().describe(
@@ -85,9 +85,9 @@ export type JobResults = z.infer<typeof JobResults>;
 
 const numbers = {
   waiting: count.describe("Messages available for delivery"),
-  taken: count.describe("Messages acquired by workers"),
+  acquired: count.describe("Messages acquired by workers"),
   delayed: count.describe("Delayed messages, in the range that the queue has scanned"),
-  dying: count.describe("Failed messages whose dead letters are not written yet"),
+  archiving: count.describe("Failed messages whose dead letters are not written yet"),
   deadLetters: count.describe("Dead letters that have not been redriven"),
   retried: count.describe("Total number of failed delivery attempts that were retried"),
   dead: count.describe("Total number of messages that failed permanently"),
@@ -114,7 +114,7 @@ export type Queue = z.infer<typeof Queue>;
 
 /** A queue with its workers, partitions and settings. */
 export const QueueDetails = Queue.extend({
-  workers: z.array(z.object({ worker: z.string(), taken: count })).describe("The lease holders"),
+  workers: z.array(z.object({ worker: z.string(), acquired: count })).describe("The lease holders"),
   partitions: z.array(z.object({
     partition: count,
     start: count.describe("Start offset. No message before it is pending"),
@@ -131,9 +131,9 @@ export type QueuePage = z.infer<typeof QueuePage>;
 
 /** The result of a redrive. */
 export const RedriveResult = z.object({
-  sent: count.describe("Dead letters whose messages are available again"),
+  redriven: count.describe("Dead letters whose messages are available again"),
   deleted: count.describe("Messages that exist neither in the topic nor in a dead letter"),
-  left: count.describe("Dead letters that did not fit. Retry when the queue has capacity"),
+  remaining: count.describe("Dead letters that did not fit. Retry when the queue has capacity"),
 }).openapi("RedriveResult");
 export type RedriveResult = z.infer<typeof RedriveResult>;
 
@@ -141,7 +141,7 @@ export type RedriveResult = z.infer<typeof RedriveResult>;
 export const PendingMessage = z.object({
   partition: count,
   offset: count,
-  state: z.enum(["waiting", "delayed", "taken"]),
+  state: z.enum(["waiting", "delayed", "acquired"]),
   attempts: count.describe("Number of completed delivery attempts"),
   dueTime: time.nullable().describe("When the message is due, if it is delayed"),
   worker: z.string().nullable().describe("The lease holder, if the message is acquired"),
@@ -256,7 +256,7 @@ const release = acknowledgeRoute("release", {
   more: {
     reason,
     delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's retry delay"),
-    begun: z.boolean().optional().describe(
+    started: z.boolean().optional().describe(
       "false if the worker has not started these jobs. No attempt is counted, and no default delay applies",
     ),
   },
@@ -324,8 +324,8 @@ export function queueRoutes(): App {
     const all = (await queues.list()).map(({ name: queue, topic }) => ({ queue, topic }));
     const query = context.req.valid("query");
     // A space sorts before every character of a topic name, so the key preserves the order.
-    const { items, place } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
-    return context.json({ ...place, queues: (await queues.reports(items)).map(queueOf) }, 200);
+    const { items, paging } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
+    return context.json({ ...paging, queues: (await queues.reports(items)).map(queueOf) }, 200);
   });
   app.openapi(getQueue, async (context) => {
     const name = context.req.valid("param");
@@ -334,13 +334,13 @@ export function queueRoutes(): App {
   app.openapi(putQueue, async (context) => {
     const name = context.req.valid("param");
     const broker = context.var.access.broker();
-    const given = Object.entries(context.req.valid("json").settings);
-    const changes = parseSettings(GROUP_SETTINGS, given);
+    const settingEntries = Object.entries(context.req.valid("json").settings);
+    const changes = parseSettings(GROUP_SETTINGS, settingEntries);
     // Check the ACLs first, so that a denied request changes nothing.
     context.var.access.must("read", "group", name.queue);
     context.var.access.must("read", "topic", name.topic);
     await broker.firstOffset(name.topic);
-    if (given.length > 0) await broker.queues.configure(name.queue, changes);
+    if (settingEntries.length > 0) await broker.queues.configure(name.queue, changes);
     await broker.queues.create(name, OF_HTTP);
     return context.json(await detailsOf(broker, name), 200);
   });
@@ -363,9 +363,9 @@ export function queueRoutes(): App {
     return context.json({ jobs }, 200);
   });
   app.openapi(decide, async (context) => {
-    const { action, offset, ...place } = context.req.valid("param");
+    const { action, offset, ...target } = context.req.valid("param");
     const { queues } = context.var.access.broker();
-    if (await queues.decide(place, offset, action)) return context.body(null, 204);
+    if (await queues.decide(target, offset, action)) return context.body(null, 204);
     const text = `message ${offset} is acknowledged, dead-lettered, or not among the listed jobs`;
     throw new HttpError(409, "leaseLost", text);
   });
@@ -387,7 +387,7 @@ function addWorkerRoutes(app: App): void {
     const { queues } = context.var.access.broker();
     const closed = context.req.raw.signal;
     const holder = queues.newLeaseHolder();
-    const taken = await queues.take({
+    const acquired = await queues.take({
       queue: name.queue,
       topics: [{ topic: name.topic, partitions: null }],
       count,
@@ -400,60 +400,64 @@ function addWorkerRoutes(app: App): void {
       bytesMax: () => pageBytes(client.budgets.responses),
       signals: [closed, session.finishing],
     });
-    if (taken.length > 0) takeBytes(client, closed);
-    const jobs = taken.flatMap((some) =>
-      jobsOf(some, { holder, longValues: context.env.longValues })
+    if (acquired.length > 0) takeBytes(client, closed);
+    const jobs = acquired.flatMap((messages) =>
+      jobsOf(messages, { holder, largeValues: context.env.largeValues })
     );
     const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, OF_HTTP);
-    const alone = taken.some(({ deliveryMax }) => deliveryMax === 1);
-    const afterExpiry = taken.some(({ isAfterExpiry }) => isAfterExpiry);
-    const response = { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, alone, afterExpiry };
+    const isolated = acquired.some(({ deliveryMax }) => deliveryMax === 1);
+    const afterExpiry = acquired.some(({ isAfterExpiry }) => isAfterExpiry);
+    const response = { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, isolated, afterExpiry };
     return context.json(response, 200);
   });
   app.openapi(accept, async (context) => {
-    const said = { ...context.req.valid("json"), action: "accept" as const };
+    const acknowledgement = { ...context.req.valid("json"), action: "accept" as const };
     return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
       200,
     );
   });
   app.openapi(release, async (context) => {
-    const { begun = true, delayMs: ms, ...rest } = context.req.valid("json");
-    const said = { ...rest, ms, action: begun ? "release" as const : "return" as const };
+    const { started = true, delayMs: ms, ...rest } = context.req.valid("json");
+    const acknowledgement = {
+      ...rest,
+      ms,
+      action: started ? "release" as const : "return" as const,
+    };
     return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
       200,
     );
   });
   app.openapi(reject, async (context) => {
-    const said = { ...context.req.valid("json"), action: "reject" as const };
+    const acknowledgement = { ...context.req.valid("json"), action: "reject" as const };
     return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
       200,
     );
   });
   app.openapi(extend, async (context) => {
     const { leaseMs: ms, receipts } = context.req.valid("json");
-    const said = { receipts, ms, action: "extend" as const };
+    const acknowledgement = { receipts, ms, action: "extend" as const };
     return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), said),
+      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
       200,
     );
   });
 }
 
 function jobsOf(
-  taken: Taken,
-  { holder, longValues }: { holder: string; longValues: LongValueSink },
+  acquired: Taken,
+  { holder, largeValues }: { holder: string; largeValues: LargeValueSink },
 ): Job[] {
-  const { partition, spans } = taken;
+  const { partition, spans } = acquired;
   const jobs: Job[] = [];
-  const reader = new MessageReader(taken, { offset: spans[0]!.first });
+  const reader = new MessageReader(acquired, { offset: spans[0]!.first });
   for (const { attempt, end, first } of spans) {
     while (reader.offset < end - 1 && reader.next()) {
       if (reader.offset < first) continue;
       const receipt = `${partition}.${reader.offset}.${holder}`;
-      const message = messageJson(partition, reader.message(), longValues);
+      const message = messageJson(partition, reader.message(), largeValues);
       jobs.push(Object.assign(message, { receipt, attempt }));
     }
   }
@@ -472,30 +476,30 @@ async function acknowledge(
   const all = receipts.map((receipt, index) => {
     const [, partition, offset, holder] = RECEIPT.exec(receipt)!;
     const first = Number(offset);
-    const said = { first, end: first + 1, holder: holder!, action, ms, reason: cause };
-    return { index, partition: Number(partition), said };
+    const acknowledgement = { first, end: first + 1, holder: holder!, action, ms, reason: cause };
+    return { index, partition: Number(partition), acknowledgement };
   });
   await Promise.all(
-    [...Map.groupBy(all, ({ partition }) => partition)].map(async ([partition, some]) => {
+    [...Map.groupBy(all, ({ partition }) => partition)].map(async ([partition, group]) => {
       const fail = (index: number, error: unknown) => {
         const { code, detail } = problemOf(error);
         results[index] = { receipt: receipts[index]!, code, detail };
       };
       try {
-        const said = some.map((each) => each.said);
+        const acknowledgement = group.map((each) => each.acknowledgement);
         const done = await queues.acknowledge(
           { queue: name.queue, topic: name.topic, partition },
-          said,
+          acknowledgement,
           {
             isAllOrNothing: false,
           },
         );
         const lost = done.includes(false) && new HttpError(409, "leaseLost", LEASE_LOST);
-        if (lost) some.forEach(({ index }, at) => done[at] || fail(index, lost));
+        if (lost) group.forEach(({ index }, at) => done[at] || fail(index, lost));
       } catch (error) {
         // These errors apply to the entire request.
         if (["forbidden", "unknownQueue"].includes(problemOf(error).code)) throw error;
-        for (const { index } of some) fail(index, error);
+        for (const { index } of group) fail(index, error);
       }
     }),
   );
@@ -503,13 +507,23 @@ async function acknowledge(
 }
 
 function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
-  const { dead, deadLetters, delayed, dying, isFull, lost, problem, retried, taken, waiting } =
-    report;
+  const {
+    dead,
+    deadLetters,
+    delayed,
+    archiving,
+    isFull,
+    lost,
+    problem,
+    retried,
+    acquired,
+    waiting,
+  } = report;
   return {
     waiting,
-    taken,
+    acquired,
     delayed,
-    dying,
+    archiving,
     deadLetters,
     retried,
     dead,

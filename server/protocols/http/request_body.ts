@@ -1,12 +1,12 @@
 /**
  * Reads request bodies. Buffered bytes are charged to the session, so that the listener can close the largest sessions.
- * A large body waits for a memory reservation, as in the other protocols (long_request.ts).
+ * A large body waits for a memory reservation, as in the other protocols (large_request.ts).
  *
  * @module
  */
 
 import type { IncomingMessage } from "node:http";
-import { LONG_REQUEST_BYTES_MIN, LongRequest } from "../mod.ts";
+import { LARGE_REQUEST_BYTES_MIN, LargeRequest } from "../mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import { HttpError } from "./problems.ts";
 
@@ -26,22 +26,22 @@ export class RequestBody {
   readonly stream: ReadableStream<Uint8Array>;
   /** The error that prevents reading the complete body, or `null`. */
   problem: unknown = null;
-  readonly #room: LongRequest;
+  readonly #largeRequest: LargeRequest;
   #controller!: ReadableStreamDefaultController<Uint8Array>;
   #isComplete = false;
   #isReleased = false;
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
     const { budgets, guard } = session.client;
-    this.#room = new LongRequest(budgets, session.client);
+    this.#largeRequest = new LargeRequest(budgets, session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isEndless = mediaTypeOf(type) === LINES_TYPE;
     /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
     let lineBytes = 0;
     const expectedBytes = () => {
-      if (isEndless) return lineBytes < LONG_REQUEST_BYTES_MIN ? 0 : bytesMax;
+      if (isEndless) return lineBytes < LARGE_REQUEST_BYTES_MIN ? 0 : bytesMax;
       if (length !== undefined) return Math.min(Number(length), bytesMax);
-      return session.bodyBytes < LONG_REQUEST_BYTES_MIN ? 0 : bytesMax;
+      return session.bodyBytes < LARGE_REQUEST_BYTES_MIN ? 0 : bytesMax;
     };
     this.stream = new ReadableStream({
       start: (controller) => {
@@ -54,7 +54,7 @@ export class RequestBody {
             session.bodyBytes += chunk.length;
             const lineEnd = isEndless ? chunk.lastIndexOf(LINE_FEED) : -1;
             lineBytes = lineEnd < 0 ? lineBytes + chunk.length : chunk.length - lineEnd - 1;
-            if (lineEnd >= 0) this.#room.arrived()?.();
+            if (lineEnd >= 0) this.#largeRequest.arrived()?.();
             if (isEndless || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
             this.problem = new HttpError(
               413,
@@ -68,7 +68,7 @@ export class RequestBody {
         incoming.once(
           "end",
           guard.wrap(() => {
-            this.#room.received();
+            this.#largeRequest.received();
             this.#isComplete = true;
             if (this.problem === null) controller.close();
           }),
@@ -78,19 +78,19 @@ export class RequestBody {
       pull: async () => {
         // Release the state reservation. A line stream can last for days and has no per-partition state.
         if (isEndless) session.admission.releaseState();
-        const room = this.#isReleased
+        const reserving = this.#isReleased
           ? undefined
-          : this.#room.begin(expectedBytes(), session.bodyBytes);
-        if (room !== undefined) await this.#take(room);
+          : this.#largeRequest.begin(expectedBytes(), session.bodyBytes);
+        if (reserving !== undefined) await this.#take(reserving);
         session.mayPause = isEndless;
         incoming.resume();
       },
     }, { highWaterMark: 0 });
   }
 
-  async #take(room: Promise<void>): Promise<void> {
+  async #take(reserving: Promise<void>): Promise<void> {
     try {
-      await room;
+      await reserving;
     } catch (error) {
       throw this.problem = error;
     }
@@ -106,7 +106,7 @@ export class RequestBody {
   /** Releases the reservation. Call it after the handler has returned and the response is sent or dropped. */
   release(): void {
     this.#isReleased = true;
-    this.#room.arrived()?.();
+    this.#largeRequest.arrived()?.();
   }
 }
 

@@ -17,29 +17,29 @@ function codeOf(
     ?.code;
 }
 
-Deno.test("rejectionOf() lets programs and the node's own pages do everything", () => {
+Deno.test("rejectionOf() allows all requests from non-browser clients and the node's own pages", () => {
   for (const host of ["127.0.0.1:8080", "[::1]:8080", "localhost:8080", "walrus", "10.0.0.7"]) {
     assert.equal(codeOf(`http://${host}/v1/topics`), undefined);
     const own = { origin: `http://${host}`, "sec-fetch-site": "same-origin" };
     assert.equal(codeOf(`http://${host}/v1/topics`, own), undefined);
-    // Behind a proxy that does TLS.
+    // Behind a TLS-terminating proxy.
     assert.equal(codeOf(`http://${host}/v1/topics`, { origin: `https://${host}` }), undefined);
   }
 });
 
-Deno.test("rejectionOf() lets the node's pages do everything behind a proxy that changes the host", () => {
+Deno.test("rejectionOf() allows the node's pages behind a proxy that rewrites the Host header", () => {
   const own = { origin: "https://logs.example.com", "sec-fetch-site": "same-origin" };
   assert.equal(codeOf("http://10.0.0.7:8080/v1/session", own, { isOpen: false }), undefined);
   assert.equal(codeOf("http://10.0.0.7:8080/v1/topics", own), undefined);
-  // The name may have been made to lead to the proxy.
+  // DNS rebinding may have pointed this name to the proxy.
   for (const origin of ["http://evil.example", "null"]) {
     const borrowed = { origin, "sec-fetch-site": "same-origin" };
     assert.equal(codeOf("http://10.0.0.7:8080/v1/topics", borrowed), "foreignOrigin", origin);
   }
 });
 
-Deno.test("rejectionOf() lets the page where somebody has logged in do everything, also without HTTPS", () => {
-  // What Chromium sends to nginx with its default settings.
+Deno.test("rejectionOf() allows the origin where the user logged in, even without HTTPS", () => {
+  // The headers that Chromium sends through nginx with its default configuration.
   const origin = "http://console.example.com";
   const own = { origin, "content-type": "application/json" };
   const url = "http://10.0.0.7:8080/v1/topics";
@@ -58,18 +58,18 @@ Deno.test("rejectionOf() lets the page where somebody has logged in do everythin
   assert.equal(codeOf(url, crossSite, login), "foreignOrigin", "the browser says it");
 });
 
-Deno.test("rejectionOf() says what to do where an open node is behind a proxy", () => {
+Deno.test("rejectionOf() explains how to configure an open node behind a proxy", () => {
   const url = "http://10.0.0.7:8080/v1/topics";
   for (const origin of ["http://console.example.com", "http://localhost:3000"]) {
     const headers = { origin, "content-type": "application/json" };
-    const refusal = rejectionOf(new Request(url, { method: "POST", headers }), OPTIONS);
-    assert.match(refusal!.message, /HTTPS.*Host.*users add/);
+    const rejection = rejectionOf(new Request(url, { method: "POST", headers }), OPTIONS);
+    assert.match(rejection!.message, /HTTPS.*Host.*users add/);
   }
   const encrypted = { origin: "https://console.example.com", "sec-fetch-site": "same-origin" };
   assert.equal(codeOf(url, encrypted), undefined, "no page can have borrowed it");
 });
 
-Deno.test("rejectionOf() refuses changes by other pages", () => {
+Deno.test("rejectionOf() rejects cross-origin writes", () => {
   const url = "http://localhost:8080/v1/topics";
   for (const origin of ["http://evil.example", "http://localhost:3000", "null"]) {
     assert.equal(codeOf(url, { origin }), "foreignOrigin", origin);
@@ -77,11 +77,11 @@ Deno.test("rejectionOf() refuses changes by other pages", () => {
   }
   assert.equal(codeOf(url, { "sec-fetch-site": "cross-site" }), "foreignOrigin");
   assert.equal(codeOf(url, { "sec-fetch-site": "same-site" }), "foreignOrigin");
-  // Their pages can't see the answer.
+  // Cross-origin pages cannot read the response.
   assert.equal(codeOf(url, { origin: "http://evil.example" }, { method: "GET" }), undefined);
 });
 
-Deno.test("rejectionOf() refuses names that a page may have made its own", () => {
+Deno.test("rejectionOf() rejects host names that may come from DNS rebinding", () => {
   const own = { origin: "http://evil.example:8080", "sec-fetch-site": "same-origin" };
   assert.equal(codeOf("http://evil.example:8080/", own), "unknownHost");
   assert.equal(codeOf("http://evil.example:8080/", {}, { method: "GET" }), "unknownHost");
@@ -90,11 +90,11 @@ Deno.test("rejectionOf() refuses names that a page may have made its own", () =>
   for (const host of ["walrus-0.walrus.logs.svc.cluster.local", "walrus.logs.svc", "db1.local"]) {
     assert.equal(codeOf(`http://${host}/`), undefined, host);
   }
-  // Whoever must log in can't be deceived like that.
+  // The attack doesn't work if authentication is required.
   assert.equal(codeOf("http://evil.example:8080/", own, { isOpen: false }), undefined);
 });
 
-Deno.test("isNodeName() takes other private names only where other machines reach the node", () => {
+Deno.test("isNodeName() accepts other private host names only if the node is reachable from other hosts", () => {
   const ownNames = ["logs.example.com"];
   const names = (isLocal: boolean) =>
     [

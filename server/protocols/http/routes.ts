@@ -7,12 +7,12 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
 import type { Access } from "../../auth/mod.ts";
 import type { HttpSession } from "./http_session.ts";
-import type { LongValueSink } from "./message_json.ts";
+import type { LargeValueSink } from "./message_json.ts";
 import { HttpError, Problem, problemResponse } from "./problems.ts";
 
 /** The context of a handler. */
 export interface AppEnv {
-  Bindings: { session: HttpSession; longValues: LongValueSink };
+  Bindings: { session: HttpSession; largeValues: LargeValueSink };
   /** The authenticated client. */
   Variables: { access: Access };
 }

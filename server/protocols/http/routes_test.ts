@@ -4,7 +4,7 @@ import { contentOf, newApp } from "./routes.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { AppendQuery } from "./messages.ts";
 
-/** What the API says about a request with this query and body. */
+/** Returns the API's error detail for a request with this query and body. */
 async function detailOf(query: string, body: unknown): Promise<string> {
   const app = newApp();
   const request = {
@@ -25,7 +25,7 @@ async function detailOf(query: string, body: unknown): Promise<string> {
   return response.status === 200 ? "" : (await response.json()).detail;
 }
 
-Deno.test("newApp() says what is wrong with a request in words for people", async () => {
+Deno.test("newApp() returns human-readable validation errors", async () => {
   assert.equal(await detailOf("?partition=3", { value: "x" }), "");
   assert.equal(
     await detailOf("?partition=first", { value: "x" }),
@@ -42,7 +42,7 @@ Deno.test("newApp() says what is wrong with a request in words for people", asyn
   );
 });
 
-Deno.test("Bytes takes base64 of any length, and nothing else", () => {
+Deno.test("Bytes accepts only valid Base64, of any length", () => {
   const isTaken = (base64: string) => Bytes.safeParse({ base64 }).success;
   for (const text of ["", "QUJD", "QUI=", "QQ==", "A".repeat(16 * 1024 * 1024)]) {
     assert.ok(isTaken(text), text.slice(0, 9));

@@ -76,12 +76,12 @@ export function changeOf<Shape extends z.ZodRawShape>(
  * valid one.
  */
 export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.ZodArray<Item>> {
-  const upToWrong = (list: unknown) => {
+  const upToFirstInvalid = (list: unknown) => {
     if (!Array.isArray(list) || list.length < LONG_LIST) return list;
-    const wrong = list.findIndex((each) => !item.safeParse(each).success);
-    return wrong < 0 ? list : list.slice(0, wrong + 1);
+    const invalidAt = list.findIndex((each) => !item.safeParse(each).success);
+    return invalidAt < 0 ? list : list.slice(0, invalidAt + 1);
   };
-  return z.preprocess(upToWrong, z.array(item));
+  return z.preprocess(upToFirstInvalid, z.array(item));
 }
 
 export const TopicName: z.ZodString = z.string().regex(
@@ -114,9 +114,9 @@ export function pageOf<Item>(
   sorted: readonly Item[],
   nameOf: (item: Item) => string,
   { after = "", limit, search = "" }: z.infer<typeof PageQuery>,
-): { items: readonly Item[]; place: { total: number; next: string | null } } {
-  const fitting = sorted.filter((item) => nameOf(item).includes(search));
-  const rest = after === "" ? fitting : fitting.filter((item) => nameOf(item) > after);
+): { items: readonly Item[]; paging: { total: number; next: string | null } } {
+  const matching = sorted.filter((item) => nameOf(item).includes(search));
+  const rest = after === "" ? matching : matching.filter((item) => nameOf(item) > after);
   const next = rest.length > limit ? nameOf(rest[limit - 1]!) : null;
-  return { items: rest.slice(0, limit), place: { total: fitting.length, next } };
+  return { items: rest.slice(0, limit), paging: { total: matching.length, next } };
 }

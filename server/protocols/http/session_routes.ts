@@ -27,7 +27,7 @@ const Login = only({
 export const Session = z.object({
   user: z.string().nullable().describe("null if the client is not logged in"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
-  rights: z.array(AclBinding).describe("`alter` on the cluster implies all other ACLs"),
+  acls: z.array(AclBinding).describe("`alter` on the cluster implies all other ACLs"),
 }).openapi("Session");
 export type Session = z.infer<typeof Session>;
 
@@ -84,6 +84,6 @@ export function sessionRoutes(parts: HttpParts): App {
   return app;
 }
 
-function sessionOf({ mustLogIn, rights, user }: Access): Session {
-  return { user, mustLogIn, rights: rights.map(aclJson) };
+function sessionOf({ mustLogIn, acls, user }: Access): Session {
+  return { user, mustLogIn, acls: acls.map(aclJson) };
 }

@@ -1,5 +1,5 @@
 /**
- * Copies a tombstone to every partition that contains its key (docs/internals/compaction.md).
+ * Copies a tombstone to every partition that contains its key (docs/internals/key-lookups.md).
  *
  * A key can be in several partitions if partitions were added or clients use different partitioners. Compaction works
  * per partition. A single tombstone would shadow the other values only until compaction removes it, and then the key

@@ -56,7 +56,7 @@ export const Topic = z.object({
     "Whether the topic is compacted. Offset gaps count as messages",
   ),
   underReplicatedSegments: count,
-  lossySegments: count.describe("Segments that may have lost acknowledged messages"),
+  possibleLossSegments: count.describe("Segments that may have lost acknowledged messages"),
   isRecovering: z.boolean().describe(
     "Whether a partition rejects writes until its leader returns or fails over",
   ),
@@ -298,7 +298,7 @@ function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
     retention: { ms, bytes, messages },
     isCompacted: isCompacted({ settings }),
     underReplicatedSegments: sum((row) => row.under_replicated_segments)!,
-    lossySegments: sum((row) => row.lossy_segments)!,
+    possibleLossSegments: sum((row) => row.lossy_segments)!,
     isRecovering: rows.some((row) => row.recovering),
   };
 }

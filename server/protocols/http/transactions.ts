@@ -51,7 +51,7 @@ export const NewTransaction = only({
   })).default([]),
   group: only({
     name: GroupName,
-    positions: z.array(OffsetCommitChange).min(1).max(PARTITIONS_MAX).refine(
+    offsets: z.array(OffsetCommitChange).min(1).max(PARTITIONS_MAX).refine(
       (all) => new Set(all.map((each) => `${each.topic}/${each.partition}`)).size === all.length,
       "duplicate partition",
     ),
@@ -206,7 +206,7 @@ async function commit(
     })),
     group: group === undefined ? null : {
       name: group.name,
-      positions: group.positions.map(({ from, partition, to, topic, topicId = null }) => (
+      positions: group.offsets.map(({ from, partition, to, topic, topicId = null }) => (
         { partition: partitionName(topic, partition), topicId, from, to }
       )),
     },

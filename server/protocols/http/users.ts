@@ -42,7 +42,7 @@ export const User = z.object({
   name: z.string(),
   canLogIn: z.boolean().describe("Whether the user has a password"),
   quota: Quota,
-  rights: z.array(AclBinding),
+  acls: z.array(AclBinding),
 }).openapi("User");
 export type User = z.infer<typeof User>;
 
@@ -117,7 +117,7 @@ const deleteUser = createRoute({
 const alterAcls = createRoute({
   tags,
   method: "post",
-  path: `${path}/rights`,
+  path: `${path}/acls`,
   summary: "Grant and revoke ACLs",
   request: { params: UserPath, body: { required: true, ...contentOf(AclChange) } },
   responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
@@ -129,7 +129,7 @@ export function userRoutes(): App {
   app.openapi(listUsers, async (context) => {
     const reports = await context.var.access.broker().users.list();
     const page = pageOf(reports, ({ name }) => name, context.req.valid("query"));
-    return context.json({ ...page.place, users: page.items.map(userOf) }, 200);
+    return context.json({ ...page.paging, users: page.items.map(userOf) }, 200);
   });
   app.openapi(getUser, async (context) => {
     const { name } = context.req.valid("param");
@@ -166,8 +166,8 @@ async function findUser(broker: Broker, name: string): Promise<User> {
   return userOf(report);
 }
 
-function userOf({ credentials, name, quota, rights }: UserReport): User {
-  return { name, canLogIn: credentials.length > 0, quota, rights: rights.map(aclJson) };
+function userOf({ credentials, name, quota, acls }: UserReport): User {
+  return { name, canLogIn: credentials.length > 0, quota, acls: acls.map(aclJson) };
 }
 
 /** Converts an ACL to JSON, in which a prefix is written as `logs*`. */

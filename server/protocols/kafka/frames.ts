@@ -1,17 +1,17 @@
 /**
- * Requests and responses with their headers. On the wire, an int32 with the length of the rest stands before each.
+ * Encodes and decodes requests and responses with their headers. Each frame has an int32 length prefix.
  *
  * | request               | bytes    | response                | bytes    |
  * | --------------------- | -------- | ----------------------- | -------- |
  * | API key               | int16    | correlation id          | int32    |
  * | version               | int16    | tagged fields (0: none) | unsigned |
- * | correlation id        | int32    | the response's fields   |          |
+ * | correlation id        | int32    | response body           |          |
  * | client id, or null    | string   |                         |          |
  * | tagged fields         | unsigned |                         |          |
- * | the request's fields  |          |                         |          |
+ * | request body          |          |                         |          |
  *
- * Only flexible versions have tagged fields, and the client id's length is an int16 in all of them. The response to
- * ApiVersions has no tagged fields in its header: clients read it before they know what the broker speaks.
+ * Only flexible versions have tagged fields. The client id's length is an int16 in all versions. The ApiVersions
+ * response header never has tagged fields, because clients parse it before they know the broker's versions.
  *
  * @module
  */
@@ -21,21 +21,21 @@ import type { ServedApi } from "./apis/api.ts";
 import * as APIS from "./apis/mod.ts";
 import {
   type ApiSchema,
-  atOnce,
   type Decoded,
   decodeFieldsInSteps,
   type Encodable,
   encodeFieldsInSteps,
   type Layout,
   layoutOf,
+  runSync,
   type Steps,
   WireReader,
   WireWriter,
 } from "./codec/mod.ts";
 
-/** API key, version, correlation id, and the length of the client id. */
+/** Size of the API key, version, correlation id and client id length, in bytes. */
 const HEADER_BYTES = 10;
-/** For logs, no more of the client id is needed. */
+/** Maximum length of a client id in log lines, in bytes. */
 const CLIENT_ID_BYTES_MAX = 100;
 
 export { APIS };
@@ -43,21 +43,21 @@ export { APIS };
 /** The name of an API. */
 export type ApiName = keyof typeof APIS;
 
-/** The fields of a request. */
+/** The body of a request. */
 export type RequestOf<N extends ApiName> = Decoded<typeof APIS[N]["request"]>;
 
-/** The fields of a response. */
+/** The body of a response. */
 export type ResponseOf<N extends ApiName> = Encodable<typeof APIS[N]["response"]>;
 
-/** What a request's header says. */
+/** The fixed fields of a request header. */
 export interface RequestHeader {
   readonly apiKey: number;
   readonly version: number;
-  /** Chosen by the client. The response repeats it. */
+  /** Chosen by the client and echoed in the response. */
   readonly correlationId: number;
 }
 
-/** A request of any API. `api` tells the type of `body`. */
+/** A request of any API, discriminated by `api`. */
 export type Request = {
   [N in ApiName]: RequestHeader & {
     readonly api: N;
@@ -67,15 +67,15 @@ export type Request = {
 }[ApiName];
 
 /**
- * The API or its version has no table. Kafka closes the connection, except for ApiVersions: the answer to that has
- * version 0 and UNSUPPORTED_VERSION, and says what there is.
+ * The API or its version is not supported. As in Kafka, the connection is closed. The exception is ApiVersions, which
+ * gets a version 0 response with UNSUPPORTED_VERSION and the supported versions.
  */
 export class UnsupportedRequestError extends Error {
   override readonly name = "UnsupportedRequestError";
 
-  /** @param api Null if the API itself is unknown. */
+  /** @param api `null` if the API key is unknown. */
   constructor(readonly header: RequestHeader, readonly api: ApiName | null) {
-    const others = api === null ? "" : `, but ${APIS[api].versions.join(" to ")}`;
+    const others = api === null ? "" : ` (supported: ${APIS[api].versions.join(" to ")})`;
     super(`Version ${header.version} of API ${api ?? header.apiKey} is not supported${others}.`);
   }
 }
@@ -87,7 +87,7 @@ interface ApiLayouts {
   readonly response: Layout;
 }
 
-/** By name and by key. */
+/** The layouts of all APIs, by name and by key. */
 const LAYOUTS: ReadonlyMap<ApiName | number, ApiLayouts> = new Map<ApiName | number, ApiLayouts>(
   Object.entries(APIS).flatMap(([name, schema]: [string, ApiSchema]) => {
     const layouts: ApiLayouts = {
@@ -101,16 +101,16 @@ const LAYOUTS: ReadonlyMap<ApiName | number, ApiLayouts> = new Map<ApiName | num
 );
 
 /**
- * Reads a request without the length before it. Records and other bytes in it are views of `frame`.
+ * Decodes a request, without the length prefix. Its `records` and `bytes` fields are views of `frame`.
  *
- * @throws {MalformedError} Kafka closes the connection then.
+ * @throws {MalformedError} The caller closes the connection, as Kafka does.
  * @throws {UnsupportedRequestError}
  */
 export function decodeRequest(frame: Uint8Array): Request {
-  return atOnce(decodeInSteps(frame));
+  return runSync(decodeInSteps(frame));
 }
 
-/** The same, for a request that may have 100,000 elements. */
+/** Like {@link decodeRequest}, but yields periodically, because a request may have 100,000 elements. */
 export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   const reader = new WireReader(frame);
   const apiKey = reader.int16();
@@ -121,7 +121,7 @@ export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
     throw new UnsupportedRequestError({ apiKey, version, correlationId }, api?.name ?? null);
   }
   const clientIdBytes = reader.int16();
-  if (clientIdBytes < -1) throw new MalformedError(`The client id's length is ${clientIdBytes}.`);
+  if (clientIdBytes < -1) throw new MalformedError(`Invalid client id length ${clientIdBytes}.`);
   const clientId = clientIdBytes < 0 ? null : reader.text(clientIdBytes);
   const isFlexible = version >= api.schema.flexible;
   if (isFlexible) yield* decodeFieldsInSteps(NO_FIELDS, reader, { version, isFlexible });
@@ -130,7 +130,7 @@ export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   return { api: api.name, apiKey, version, correlationId, clientId, body } as unknown as Request;
 }
 
-/** Returns the client's name for itself in the beginning of a request, shortened; "": it has none. */
+/** Returns the client id in a request's header, truncated for logging, or "" if there is none. */
 export function clientIdIn(frame: Uint8Array): string {
   const reader = new WireReader(frame.subarray(0, HEADER_BYTES + CLIENT_ID_BYTES_MAX));
   if (reader.remainingBytes < HEADER_BYTES) return "";
@@ -139,17 +139,17 @@ export function clientIdIn(frame: Uint8Array): string {
 }
 
 /**
- * What clients are told that there is. librdkafka before 2.11.1 stops compressing where Produce doesn't begin with version 0.
- * No client that looks at the list uses those versions.
+ * The APIs and versions that ApiVersions advertises. Produce is advertised from version 0, because librdkafka before
+ * 2.11.1 disables compression otherwise. No client that negotiates versions uses those old ones.
  */
 export const SERVED: readonly ServedApi[] = Object.values(APIS).map((
   { key: apiKey, versions: [first, maxVersion] },
 ) => ({ apiKey, minVersion: apiKey === APIS.Produce.key ? 0 : first, maxVersion }));
 
-/** Reads header fields that we don't know: tagged ones. */
+/** An empty layout, used to skip the header's tagged fields. */
 const NO_FIELDS: Layout = layoutOf({});
 
-/** The version of a response, and the request that it answers. */
+/** The API, version and correlation id of a response. */
 export interface ResponseHeader<N extends ApiName> {
   readonly api: N;
   readonly version: number;
@@ -157,17 +157,17 @@ export interface ResponseHeader<N extends ApiName> {
 }
 
 /**
- * Writes a response with its length before it, as parts to be sent one after the other. Large records are not copied,
- * so they must not change until then.
+ * Encodes a length-prefixed response as slices to be sent in order. Large record batches are not copied, so they must
+ * not be modified until they are sent.
  */
 export function encodeResponse<N extends ApiName>(
   header: ResponseHeader<N>,
   body: ResponseOf<N>,
 ): readonly Uint8Array[] {
-  return atOnce(encodeInSteps(header, body));
+  return runSync(encodeInSteps(header, body));
 }
 
-/** The same, for a response that may have 100,000 elements. */
+/** Like {@link encodeResponse}, but yields periodically, because a response may have 100,000 elements. */
 export function* encodeInSteps<N extends ApiName>(
   { api, version, correlationId }: ResponseHeader<N>,
   body: ResponseOf<N>,

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { concatBytes, MalformedError } from "../../../world/mod.ts";
 import {
-  atOnce,
   decodeFieldsInSteps,
   ELEMENTS_MAX,
   layoutOf,
+  runSync,
   STRING_BYTES_MAX,
 } from "./codec/mod.ts";
 import {
@@ -57,7 +57,7 @@ function optionsOf(field: Fields[string]): FieldOptions {
   return typeof field === "object" && "type" in field ? field : { type: field };
 }
 
-/** Any value of a table's fields, those that the version lacks left out. */
+/** Generates a random value for a schema, omitting the fields that are absent in the version. */
 function anyFields(fields: Fields, version: number): fc.Arbitrary<Record<string, unknown>> {
   const values: Record<string, fc.Arbitrary<unknown>> = {};
   for (const [name, field] of Object.entries(fields)) {
@@ -75,7 +75,7 @@ function anyValue(type: FieldType, version: number): fc.Arbitrary<unknown> {
   return anyFields(type as Fields, version);
 }
 
-/** Checks that the decoded value is the encoded one, and that it has all fields of the table. */
+/** Asserts that the decoded value equals the encoded one and has all fields of the schema. */
 function assertSame(decoded: unknown, encoded: unknown, type: FieldType, version: number): void {
   if (encoded === null || typeof type === "string") return assert.deepEqual(decoded, encoded);
   if (type instanceof Array) {
@@ -92,7 +92,7 @@ function assertSame(decoded: unknown, encoded: unknown, type: FieldType, version
   }
 }
 
-/** A valid request of any API and version, and its body before it was encoded. */
+/** Generates a valid request of a random API and version, together with its unencoded body. */
 const anyRequest = fc.constantFrom(...API_VERSIONS).chain(({ api, schema, version }) =>
   fc.record({
     header: fc.record({
@@ -105,7 +105,7 @@ const anyRequest = fc.constantFrom(...API_VERSIONS).chain(({ api, schema, versio
   })
 ).map(({ header, body }) => ({ header, body, frame: encodeRequest(header, body) }));
 
-/** Decodes bytes that may be anything. Every error but the two for bad bytes fails the test. */
+/** Decodes arbitrary bytes. Any error other than the two for invalid input fails the test. */
 function decodeAny(frame: Uint8Array): Request | null {
   try {
     return decodeRequest(frame);
@@ -115,7 +115,7 @@ function decodeAny(frame: Uint8Array): Request | null {
   }
 }
 
-Deno.test("decodeRequest() reads what a client wrote, in every version of every API", () => {
+Deno.test("decodeRequest() round-trips every version of every API", () => {
   fc.assert(
     fc.property(anyRequest, ({ header, body, frame }) => {
       const { body: decoded, apiKey, ...rest } = decodeRequest(frame);
@@ -127,7 +127,7 @@ Deno.test("decodeRequest() reads what a client wrote, in every version of every 
   );
 });
 
-Deno.test("encodeResponse() writes what a client reads, in every version of every API", () => {
+Deno.test("encodeResponse() round-trips every version of every API", () => {
   for (const { api, schema, version, isFlexible } of API_VERSIONS) {
     const property = fc.property(anyFields(schema.response, version), fc.integer(), (body, id) => {
       const header = { api, version, correlationId: id };
@@ -136,7 +136,7 @@ Deno.test("encodeResponse() writes what a client reads, in every version of ever
       assert.equal(reader.int32(), reader.remainingBytes);
       assert.equal(reader.int32(), id);
       if (isFlexible && api !== "ApiVersions") assert.equal(reader.unsigned(), 0);
-      const decoded = atOnce(
+      const decoded = runSync(
         decodeFieldsInSteps(layoutOf(schema.response), reader, { version, isFlexible }),
       );
       assertSame(decoded, body, schema.response, version);
@@ -146,28 +146,28 @@ Deno.test("encodeResponse() writes what a client reads, in every version of ever
   }
 });
 
-Deno.test("decodeRequest() refuses a request that is cut off, wherever that is", () => {
+Deno.test("decodeRequest() rejects a request that is truncated at any position", () => {
   fc.assert(fc.property(anyRequest, fc.nat(), ({ frame }, at) => {
     assert.throws(() => decodeRequest(frame.subarray(0, at % frame.length)), MalformedError);
   }));
 });
 
-Deno.test("decodeRequest() takes any bytes without another error", () => {
+Deno.test("decodeRequest() throws only the expected errors for arbitrary bytes", () => {
   const anyEnd = fc.tuple(fc.constantFrom(...API_VERSIONS), fc.uint8Array({ maxLength: 300 }))
     .map(([{ schema, version }, rest]) =>
       concatBytes([Uint8Array.of(0, schema.key, 0, version, 0, 0, 0, 0, 0, 0), rest])
     );
-  const damaged = fc.tuple(anyRequest, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1 }))
+  const corrupt = fc.tuple(anyRequest, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1 }))
     .map(([{ frame }, changes]) => {
       const bytes = frame.slice();
       for (const [at, value] of changes) bytes[at % bytes.length] = value;
       return bytes;
     });
-  const anything = fc.oneof(fc.uint8Array({ maxLength: 100 }), anyEnd, damaged);
+  const anything = fc.oneof(fc.uint8Array({ maxLength: 100 }), anyEnd, corrupt);
   fc.assert(fc.property(anything, (frame) => void decodeAny(frame)), { numRuns: 3000 });
 });
 
-/** The start of a Metadata request of version 1 that names `count` topics. */
+/** Returns the start of a version 1 Metadata request that declares `count` topics. */
 function metadataRequest(count: number): Uint8Array {
   const bytes = new Uint8Array(14);
   const view = new DataView(bytes.buffer);
@@ -177,13 +177,13 @@ function metadataRequest(count: number): Uint8Array {
   return bytes;
 }
 
-Deno.test("decodeRequest() refuses a count that the request doesn't hold", () => {
+Deno.test("decodeRequest() rejects an array count that exceeds the request's content", () => {
   assert.throws(() => decodeRequest(metadataRequest(2 ** 31 - 1)), /More than 100000/);
   assert.throws(() => decodeRequest(metadataRequest(ELEMENTS_MAX)), /Truncated input/);
   assert.throws(() => decodeRequest(metadataRequest(-2)), /length .* is -2/);
 });
 
-Deno.test("decodeRequest() counts the elements of all arrays together", () => {
+Deno.test("decodeRequest() applies the element limit across all arrays", () => {
   const topics = [1, 2].map((name) => ({
     name: `${name}`,
     partitions: new Array(ELEMENTS_MAX / 2).fill({ partitionIndex: 1, offset: 1 }),
@@ -194,7 +194,7 @@ Deno.test("decodeRequest() counts the elements of all arrays together", () => {
   assert.throws(() => decodeRequest(encode({ topics, timeoutMs: 1 })), /More than 100000/);
 });
 
-Deno.test("decodeRequest() says which API and version it doesn't know", () => {
+Deno.test("decodeRequest() reports the unsupported API and version", () => {
   const header = Uint8Array.of(0, 18, 0, 99, 0, 0, 0, 7);
   const newer = { api: "ApiVersions", header: { apiKey: 18, version: 99, correlationId: 7 } };
   assert.throws(() => decodeRequest(header), newer);
@@ -202,7 +202,7 @@ Deno.test("decodeRequest() says which API and version it doesn't know", () => {
   assert.throws(() => decodeRequest(header), { api: null, message: /API 127 is not supported/ });
 });
 
-Deno.test("decodeRequest() skips tagged fields that it doesn't know", () => {
+Deno.test("decodeRequest() skips unknown tagged fields", () => {
   const frame = encodeRequest(
     { api: "Heartbeat", version: 4, clientId: "c", correlationId: 1 },
     { groupId: "g", generationId: 1, memberId: "m", groupInstanceId: null },
@@ -211,7 +211,7 @@ Deno.test("decodeRequest() skips tagged fields that it doesn't know", () => {
   assert.deepEqual(decodeRequest(tagged), decodeRequest(frame));
 });
 
-Deno.test("Records pass through without a copy, in and out", () => {
+Deno.test("Records are decoded and encoded without copying", () => {
   const records = new Uint8Array(10_000).fill(7);
   const frame = encodeRequest({ api: "Produce", version: 9, clientId: "c", correlationId: 1 }, {
     acks: -1,
@@ -239,7 +239,7 @@ Deno.test("Records pass through without a copy, in and out", () => {
   assert.equal(parts.filter((part) => part === received).length, 2);
 });
 
-Deno.test("encodeResponse() writes something valid where an old version has no null, or a text is too long", () => {
+Deno.test("encodeResponse() stays valid with a null in a non-nullable version, or an oversized string", () => {
   const parts = encodeResponse({ api: "Metadata", version: 1, correlationId: 1 }, {
     brokers: [],
     topics: [{ errorCode: 3, name: null, topicId: "", partitions: [] }],
@@ -256,7 +256,7 @@ Deno.test("encodeResponse() writes something valid where an old version has no n
   assert.equal(message?.length, STRING_BYTES_MAX - 1, "no half of a character");
 });
 
-/** Requests as real clients sent them: client, API, version and bytes in hexadecimal digits. */
+/** Requests captured from real clients: client, API, version and bytes in hex. */
 const CAPTURED = (await Deno.readTextFile(new URL("./captured_requests.txt", import.meta.url)))
   .trim().split("\n").map((line) => {
     const [client, api, version, digits] = line.split(" ") as [string, ApiName, string, string];
@@ -264,7 +264,7 @@ const CAPTURED = (await Deno.readTextFile(new URL("./captured_requests.txt", imp
   });
 
 for (const client of new Set(CAPTURED.map((captured) => captured.client))) {
-  Deno.test(`decodeRequest() reads each byte that ${client} sends`, () => {
+  Deno.test(`decodeRequest() consumes every byte that ${client} sends`, () => {
     for (const { api, version, frame } of CAPTURED.filter((other) => other.client === client)) {
       const request = decodeRequest(frame);
       assert.deepEqual([request.api, request.version], [api, version]);

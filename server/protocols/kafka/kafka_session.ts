@@ -1,10 +1,10 @@
 /**
- * One connection of a Kafka client: reads requests, has them handled, and sends the responses in the same order.
+ * Serves one Kafka connection: reads requests, dispatches them to handlers, and sends the responses in request order.
  *
- * Requests are handled one after the other, as clients expect it. The exception is Produce: the next request begins
- * when the appends of the one before have begun, so that a connection's throughput doesn't depend on the time of a sync.
- * A request that isn't Produce waits until those before it are done, and sees what they did. Most Produce requests have
- * one batch, and go a shorter way (`single_produce.ts`).
+ * Requests are handled sequentially, as clients expect. Produce requests are pipelined: the next request starts as soon
+ * as the previous one has started its appends, so a connection's throughput doesn't depend on sync latency. Any other
+ * request waits for all earlier ones and observes their effects. Most Produce requests contain a single batch and use a
+ * fast path (`single_produce.ts`).
  *
  * @module
  */
@@ -18,18 +18,24 @@ import {
   type AcceptedClient,
   Admission,
   DisconnectError,
-  LONG_REQUEST_BYTES_MIN,
-  LongRequest,
+  LARGE_REQUEST_BYTES_MIN,
+  LargeRequest,
   type OpenSession,
   RetainedBuffer,
   type Session,
 } from "../mod.ts";
 import type { Call, Handler, KafkaParts } from "./apis/api.ts";
 import { PartitionNames } from "./apis/names.ts";
-import { acksZeroError, batchBytesMax, isStored, recordOmitted, refusal } from "./apis/produce.ts";
+import {
+  acksZeroError,
+  batchBytesMax,
+  errorResult,
+  isStored,
+  recordOmitted,
+} from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
-import { type ApiSchema, atOnce, ERROR_CODES, lengthOf, type Steps } from "./codec/mod.ts";
+import { type ApiSchema, ERROR_CODES, lengthOf, runSync, type Steps } from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,
@@ -43,7 +49,7 @@ import {
   SERVED,
   UnsupportedRequestError,
 } from "./frames.ts";
-import { shortenProduce } from "./long_produce.ts";
+import { shortenProduce } from "./oversized_produce.ts";
 import {
   estimateOf,
   isLookupFrame,
@@ -53,73 +59,73 @@ import {
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
 
-/** Produce requests of one connection that are handled at the same time. */
+/** Maximum number of in-flight Produce requests per connection. */
 const IN_FLIGHT_MAX = 256;
-/** Their bytes. Above it, nothing more is read. */
+/** Maximum total size of in-flight Produce requests, in bytes. Above it, the session stops reading. */
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
-/** While the client hasn't read so many bytes of responses, nothing more is read. */
+/** Maximum size of unsent responses, in bytes. Above it, the session stops reading. */
 const UNREAD_BYTES_MAX = 64 * 1024;
-/** While a request waits, so many bytes of the next ones are read at most. */
+/** Maximum number of bytes to read ahead during a long poll. */
 const READ_AHEAD_BYTES_MAX = 64 * 1024;
-/** How long a client may keep the connection after a refused login, milliseconds. */
-const REFUSED_MS_MAX = 1000;
-/** Size of the reads meanwhile, bytes. */
-const REST_BYTES = 256;
+/** Time that a connection may stay open after failed authentication, in milliseconds. */
+const FAILED_LOGIN_MS_MAX = 1000;
+/** Size of the buffer that discards input during that time, in bytes. */
+const DISCARD_BYTES = 256;
 
 /**
- * The longest request of a client that must log in first, bytes. ⛔ Otherwise strangers could fill the memory that all
- * clients share. A request for metadata of many topics may be refused by it.
+ * Maximum request size before authentication, in bytes. ⛔ Otherwise unauthenticated clients could exhaust the shared
+ * request memory. A Metadata request for many topics may exceed this limit.
  */
 const LOGIN_FRAME_BYTES_MAX = 64 * 1024;
 
-/** Length of the length of a request. */
+/** Size of a request's length prefix, in bytes. */
 const LENGTH_BYTES = 4;
-/** A longer one isn't read to its end, also if it could be answered. Kafka's own limit is 100 MiB. */
-const LONG_PRODUCE_BYTES_MAX = 1024 * 1024 * 1024;
-/** For the node's log. The client itself often guesses that `security.protocol` is wrong. */
-const OTHER_VERSION = " Is it set to another version of Kafka, as by broker.version.fallback? " +
-  "Take that setting away, or update the client";
+/** Maximum size of an oversized Produce request that still gets a response, in bytes. Kafka's limit is 100 MiB. */
+const OVERSIZED_PRODUCE_BYTES_MAX = 1024 * 1024 * 1024;
+/** A hint for the node's log. The client's own error often wrongly blames `security.protocol`. */
+const VERSION_HINT = " The client may be pinned to an old Kafka version, for example by " +
+  "broker.version.fallback. Remove that setting, or upgrade the client";
 
-/** One per connection; `run` ends with the connection. */
+/** Owns the state of one Kafka connection. The client listener calls `run`, which returns when the connection closes. */
 export class KafkaSession implements Session {
-  /** Kafka clients don't know our errors. A closed connection sends them to another node. */
+  /** Kafka clients don't understand Walrus's `unavailable` error. They switch nodes when the connection is closed. */
   readonly disconnectsByItself = false;
   readonly #client: AcceptedClient;
   readonly #parts: KafkaParts;
   readonly #retained: RetainedBuffer;
   readonly #admission: Admission;
   readonly #reader: FrameReader;
-  readonly #longRequest: LongRequest;
+  readonly #largeRequest: LargeRequest;
   readonly #responses: ResponseSender;
   readonly #login: SaslLogin;
   readonly #host: string;
-  /** What is the same for all requests. */
+  /** The part of the handler context that is the same for all requests. */
   readonly #shared: Omit<Call, "broker" | "client" | "mustLogIn" | "onSent" | "version">;
   readonly #single = new SingleProduceReader();
   readonly #singleParts: SingleProduceParts;
-  /** Produce requests that are being handled. */
+  /** Number of Produce requests in flight. */
   #inFlight = 0;
   #inFlightBytes = 0;
-  /** Resolves when the next one of them is done. */
+  /** Resolves when any in-flight Produce request completes. */
   #oneDone: PromiseWithResolvers<void> | null = null;
-  /** Until it resolves, the last Produce request has appends that haven't begun. They need its bytes. */
+  /** Resolves when the last Produce request has started all its appends. Until then, it needs the read buffer. */
   #heldBack: Promise<void> | null = null;
   #isSarama = false;
   #reads = 0;
-  /** True between a read and the end of its last request. */
+  /** True from a read until its last request is handled. */
   #isServing = false;
-  #isReadingLong = false;
+  #isReadingOversized = false;
   #isFinishing = false;
-  /** It finishes when no Produce request is being handled. */
-  #isDismissed = false;
-  /** Whether the client needed no login at the time, or had one. */
+  /** Whether to shut down as soon as no Produce request is in flight. */
+  #finishesWhenIdle = false;
+  /** Whether the client was ever authenticated or allowed anonymous access. */
   #wasServed = false;
-  /** Why the node ends the connection. */
+  /** The error that caused the node to close the connection. */
   #failure: unknown = null;
   #wait: DataWait | null = null;
-  /** A read that began while a request waited. */
+  /** A pending read that started during a long poll. */
   #ahead: Promise<number | null> | null = null;
-  /** The client sends nothing more. It may still read. */
+  /** Whether the client has closed its sending side. It may still read responses. */
   #hasLeft = false;
   #appends: { broker: Broker; ordered: OrderedAppends } | null = null;
   #shareSessions: ShareSessions | null = null;
@@ -132,8 +138,8 @@ export class KafkaSession implements Session {
     this.#client = client;
     this.#parts = parts;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
-    const { long } = this.#admission = new Admission(client, { decompresses: false });
-    this.#longRequest = new LongRequest(client.budgets, client);
+    const { large } = this.#admission = new Admission(client, { decompresses: false });
+    this.#largeRequest = new LargeRequest(client.budgets, client);
     this.#reader = new FrameReader({
       maxFrameBytes: parts.maxFrameBytes,
       isBigEndian: true,
@@ -149,31 +155,31 @@ export class KafkaSession implements Session {
       listener,
       clock,
       budgets,
-      long,
+      large,
       delayMs: client.delayMs,
       served: SERVED,
       takesParts: () => client.connection.direct?.sendParts !== undefined,
-      may: (...asked) => this.#client.access.may(...asked),
+      may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       holdBack: (until) => this.#heldBack = until,
       isFinishing: () => this.#isFinishing || this.#hasLeft,
-      // ⛔ The name isn't kept: any client can send a long one on each of its connections.
+      // ⛔ Don't retain the name. Any client could send a very long one on each of its connections.
       setLibrary: (name) => this.#isSarama = name === "sarama",
       held: () => ({
         bytes: this.#reader.bytes.length,
         onCounted: () => {
-          this.#longRequest.arrived()?.();
+          this.#largeRequest.arrived()?.();
           this.#admission.releaseState();
         },
       }),
-      wait: (growth) => this.#waitFor(growth),
+      wait: (dataWait) => this.#waitFor(dataWait),
     };
     this.#singleParts = {
       ...parts,
       names: new PartitionNames(),
       delayMs: client.delayMs,
-      encode: (header, response) => atOnce(this.#encode(header, response)),
+      encode: (header, response) => runSync(this.#encode(header, response)),
       onDone: (request) => this.#onSingleDone(request),
       onBroken: this.#fail,
     };
@@ -189,7 +195,7 @@ export class KafkaSession implements Session {
   }
 
   get isMidRequest(): boolean {
-    return this.#isReadingLong || (!this.#isServing && this.#reader.isMidFrame);
+    return this.#isReadingOversized || (!this.#isServing && this.#reader.isMidFrame);
   }
 
   async run(): Promise<void> {
@@ -207,19 +213,19 @@ export class KafkaSession implements Session {
       this.#responses.discard();
       this.#retained.release();
       this.#admission.end();
-      this.#longRequest.arrived()?.();
+      this.#largeRequest.arrived()?.();
     }
     if (this.#responses.failure !== null) this.#recordFailure(this.#responses.failure);
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Keeps the first failure. Bugs are logged at once: they may come second, or after `run` has ended. */
+  /** Records the first failure. Bugs are logged immediately, because they may occur second or after `run` returns. */
   #recordFailure(error: unknown): void {
     if (isBug(error)) this.#client.guard.fail(error);
     else this.#failure ??= error;
   }
 
-  /** Ends the connection, since there is no answer to what went wrong. */
+  /** Closes the connection after an error that no response can report. */
   readonly #fail = (error: unknown): void => {
     this.#recordFailure(error);
     this.#client.connection.close();
@@ -231,39 +237,39 @@ export class KafkaSession implements Session {
     if (this.#isServing) return;
     const reads = this.#reads;
     const closed = this.#settle().catch(() => {}).then(() => {
-      // ⛔ A busy client has sent more meanwhile. What was read is appended, so it must be answered: `run` does that.
+      // ⛔ If more requests were read in the meantime, they are appended and need responses. `run` then closes later.
       if (this.#reads === reads) this.#client.connection.close();
     });
     this.#client.guard.detach(closed);
   }
 
-  /** What a producer has sent in vain, it sends again only after a pause of 0.1 s. */
+  /** Shuts down between requests, because a producer resends a dropped request only after a backoff of 0.1 s. */
   finishWhenIdle(): void {
-    this.#isDismissed = true;
+    this.#finishesWhenIdle = true;
     if (this.#inFlight === 0 && !this.#isFinishing) this.finish();
   }
 
-  /** Kafka's protocol has no message for this. A client that must log in again still gets the answers to what was done. */
+  /** Kafka's protocol cannot carry a reason. A logged-out client still gets the responses to completed requests. */
   end(): void {
     if (this.#isLoggedOut && !this.#isFinishing) this.finish();
     else this.#client.connection.close();
   }
 
   /**
-   * ⛔ Then errors aren't answered. Most clients take "not authorized" for final, and give their messages up. After a closed
-   * connection they log in again, maybe with the new password, and send everything once more.
+   * Whether the client's authentication was revoked. ⛔ If so, disconnect instead of returning errors. Most clients treat
+   * authorization errors as fatal and drop their messages. After a disconnect, they reauthenticate and resend them.
    */
   get #isLoggedOut(): boolean {
     return this.#wasServed && this.#client.access.mustLogIn;
   }
 
-  /** Resolves when everything that was read is answered. */
+  /** Resolves when the responses to all received requests are sent. */
   async #settle(): Promise<void> {
     await this.#allDone();
     await this.#responses.send();
   }
 
-  /** Resolves when no Produce request is being handled. */
+  /** Resolves when no Produce request is in flight. */
   async #allDone(): Promise<void> {
     while (this.#inFlight > 0) await this.#nextDone();
   }
@@ -274,33 +280,36 @@ export class KafkaSession implements Session {
   }
 
   /**
-   * Lets the client close the connection after a refused login. Some clients don't read the reason if they find the
-   * connection closed.
+   * Waits for the client to disconnect after failed authentication. Some clients don't read the error response if the
+   * connection is already closed.
    */
   async #awaitClose(): Promise<void> {
     const { clock, connection } = this.#client;
-    const timer = clock.after(REFUSED_MS_MAX, () => connection.close());
-    const rest = new Uint8Array(REST_BYTES);
+    const timer = clock.after(FAILED_LOGIN_MS_MAX, () => connection.close());
+    const rest = new Uint8Array(DISCARD_BYTES);
     try {
       await this.#ahead;
-      while (await connection.read(rest) !== null) { /* discard it */ }
+      while (await connection.read(rest) !== null) { /* discard input */ }
     } finally {
       timer.cancel();
     }
   }
 
-  /** Begins everything in a read before the next one, until the stream ends. It waits only where it must. */
+  /** The read loop. Starts all buffered requests before the next read, and awaits only when necessary. */
   async #serveReads(): Promise<void> {
     const { turns } = this.#client.budgets;
     for (let status: FrameStatus = "more"; !this.#isFinishing;) {
-      const room = this.#longRequest.begin(this.#reader.pendingBytes, this.#reader.bufferedBytes);
-      if (room !== undefined) await room;
+      const reserving = this.#largeRequest.begin(
+        this.#reader.pendingBytes,
+        this.#reader.bufferedBytes,
+      );
+      if (reserving !== undefined) await reserving;
       const count = await (this.#ahead ?? this.#client.connection.read(this.#reader.space()));
       if (count === null) return;
       this.#ahead = null;
       this.#reads++;
-      // ⛔ The client would stay here for minutes, and give its messages up: it only looks for another node after some
-      // errors. And this one may not know any more who leads what.
+      // ⛔ Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so they would retry here
+      // for minutes and then drop their messages. This node's leader metadata may also be stale.
       if (this.#client.access.broker().isNotServing || this.#isLoggedOut) return;
       this.#isServing = true;
       this.#limitFrames();
@@ -310,46 +319,46 @@ export class KafkaSession implements Session {
         if (busy !== undefined) {
           await busy;
           this.#limitFrames();
-          this.#longRequest.arrived()?.();
+          this.#largeRequest.arrived()?.();
         }
         if (this.#reader.isMidFrame && turns.isTimeUp) await turns.next("request");
       }
-      if (status === "impossible") await this.#serveLong();
-      // ⛔ Before it rests: what a read brings that began while a request waited is handled by the next round.
+      if (status === "impossible") await this.#serveOversized();
+      // ⛔ Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
       this.#isServing = false;
       if (turns.isTimeUp) await turns.rest();
     }
   }
 
-  /** Answers a Produce request that is too long. Other requests never are, so they end the connection. */
-  async #serveLong(): Promise<void> {
+  /** Responds to an oversized Produce request. Any other oversized request closes the connection. */
+  async #serveOversized(): Promise<void> {
     this.#isServing = true;
     await this.#ahead;
     const { announcedBytes: lengthBytes, maxFrameBytes } = this.#reader;
-    const tooLong = `its request has ${lengthBytes} bytes, and the limit is ${maxFrameBytes}`;
+    const tooLarge = `request of ${lengthBytes} bytes exceeds the limit of ${maxFrameBytes}`;
     const { access, connection } = this.#client;
-    if (access.mustLogIn || lengthBytes > LONG_PRODUCE_BYTES_MAX) {
-      throw new DisconnectError(tooLong);
+    if (access.mustLogIn || lengthBytes > OVERSIZED_PRODUCE_BYTES_MAX) {
+      throw new DisconnectError(tooLarge);
     }
     await connection.endPass();
     connection.unread(this.#reader.takeRemainder().subarray(LENGTH_BYTES));
-    await this.#longRequest.begin(maxFrameBytes, 0);
+    await this.#largeRequest.begin(maxFrameBytes, 0);
     let receivedBytes = 0;
     const read = async (into: Uint8Array) => {
       this.#reads++;
-      await this.#longRequest.begin(maxFrameBytes, receivedBytes);
+      await this.#largeRequest.begin(maxFrameBytes, receivedBytes);
       const count = await connection.read(into);
       receivedBytes += count ?? 0;
       return count;
     };
-    this.#isReadingLong = true;
+    this.#isReadingOversized = true;
     const shortened = await shortenProduce({
       lengthBytes,
       batchBytesMax: batchBytesMax(this.#parts),
       read,
     });
-    this.#isReadingLong = false;
-    if (shortened === null) throw new DisconnectError(tooLong);
+    this.#isReadingOversized = false;
+    if (shortened === null) throw new DisconnectError(tooLarge);
     const request = await this.#inTurns(this.#decode(shortened.frame)) as Request & {
       api: "Produce";
     };
@@ -368,39 +377,39 @@ export class KafkaSession implements Session {
       : maxFrameBytes;
   }
 
-  /** Handles the reader's frame. Returns nothing if the next request can begin. */
+  /** Handles the current frame. Returns `undefined` if the next request can start immediately. */
   #serve(): Promise<void> | undefined {
     const { bytes, end, start } = this.#reader;
     const lengthBytes = end - start;
-    if (this.#login.isBare) {
-      return this.#login.nextBare(bytes.subarray(start, end)).then(this.#responses.reserve());
+    if (this.#login.isRawToken) {
+      return this.#login.nextRawToken(bytes.subarray(start, end)).then(this.#responses.reserve());
     }
     const { connection } = this.#client;
     if (connection.isPassing && !isNeverDelayedFrame(bytes.subarray(start, end))) {
       const delay = connection.endPass();
       if (delay !== undefined) return delay.then(() => this.#serve());
     }
-    if (lengthBytes < LONG_REQUEST_BYTES_MIN && this.#single.read(bytes, start, end)) {
+    if (lengthBytes < LARGE_REQUEST_BYTES_MIN && this.#single.read(bytes, start, end)) {
       this.#produceSingle(lengthBytes);
       return this.#mustWait ? this.#awaitCapacity() : undefined;
     }
-    this.#longRequest.received();
+    this.#largeRequest.received();
     const frame = bytes.subarray(start, end);
-    // Before the admission: a delayed request must not hold the memory for its response. A long one keeps the reservation
-    // for its own bytes, which are in memory. The pool evicts it if others wait for that.
+    // Throttle before admission, so that a delayed request holds no memory for its response. A large request keeps the
+    // reservation for its own bytes. The pool evicts it if other clients are waiting for that memory.
     const delay = isLookupFrame(frame) ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
     return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
   }
 
-  /** A Produce request has state worth admitting only if it takes several steps to decode. */
+  /** Reserves memory for a request and decodes it. A Produce request that decodes in one step needs no reservation. */
   #admitAndDecode(frame: Uint8Array): Request | null | Promise<Request | null> {
     const steps = this.#decode(frame);
     const first = isProduceFrame(frame) ? steps.next() : null;
     if (first?.done) return first.value;
     const { access, budgets } = this.#client;
-    // ⛔ A client that must log in gets no answers about partitions, and must not make others wait.
+    // ⛔ Skip admission for unauthenticated clients. They receive no partition data and must not delay other clients.
     const estimate = estimateOf(frame, budgets.partitionCount(null));
     const admitted = access.mustLogIn ? undefined : this.#admission.begin(estimate);
     return admitted?.then(() => this.#inTurns(steps)) ?? this.#inTurns(steps);
@@ -409,14 +418,14 @@ export class KafkaSession implements Session {
   #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
     if (request === null) {
       this.#admission.end();
-      return void this.#longRequest.arrived()?.();
+      return void this.#largeRequest.arrived()?.();
     }
     if (request.api !== "Produce") return this.#handleAfterAll(request);
     this.#produce(request, lengthBytes);
     return this.#mustWait ? this.#awaitCapacity() : undefined;
   }
 
-  /** Lets others have their turn between the steps. Most messages need only one, and no promise. */
+  /** Runs the steps, yielding to the event loop between them. Most messages need one step and no promise. */
   #inTurns<T>(steps: Steps<T>): T | Promise<T> {
     const step = steps.next();
     if (step.done) return step.value;
@@ -430,10 +439,10 @@ export class KafkaSession implements Session {
   }
 
   get #mustWait(): boolean {
-    return this.#heldBack !== null || this.#isCrowded || this.#isUnread;
+    return this.#heldBack !== null || this.#isInFlightFull || this.#isUnread;
   }
 
-  get #isCrowded(): boolean {
+  get #isInFlightFull(): boolean {
     return this.#inFlight >= IN_FLIGHT_MAX || this.#inFlightBytes > IN_FLIGHT_BYTES_MAX;
   }
 
@@ -444,22 +453,22 @@ export class KafkaSession implements Session {
   async #awaitCapacity(): Promise<void> {
     if (this.#heldBack !== null) await this.#heldBack;
     this.#heldBack = null;
-    while (this.#isCrowded) await this.#nextDone();
+    while (this.#isInFlightFull) await this.#nextDone();
     if (this.#isUnread) await this.#responses.send();
   }
 
-  /** `null`: the request is answered already. */
+  /** Decodes a request. Returns `null` if it has already queued the response. */
   *#decode(frame: Uint8Array): Steps<Request | null> {
     try {
       return yield* decodeInSteps(frame);
     } catch (error) {
       const isUnsupported = error instanceof UnsupportedRequestError;
       if (!isUnsupported || error.api !== "ApiVersions") {
-        const hint = isUnsupported ? OTHER_VERSION : "";
+        const hint = isUnsupported ? VERSION_HINT : "";
         const client = clientIdIn(frame);
         throw new DisconnectError(`client id "${client}": ${(error as Error).message}${hint}`);
       }
-      // The client learns what there is, and asks again in a version that both know.
+      // Return the supported versions, so that the client can retry with one of them.
       const { correlationId } = error.header;
       const header = { api: "ApiVersions", version: 0, correlationId } as const;
       const response = { errorCode: ERROR_CODES.UNSUPPORTED_VERSION, apiKeys: SERVED };
@@ -468,12 +477,12 @@ export class KafkaSession implements Session {
     }
   }
 
-  /** Begins the appends, which copies the batches. */
+  /** Starts the request's appends, which copy its batches. */
   #produce(request: Request, lengthBytes: number): void {
     this.#begin(lengthBytes);
-    const onHandled = this.#longRequest.arrived();
+    const onHandled = this.#largeRequest.arrived();
     const handled = this.#handle(request)
-      // Without an answer, a closed connection is how the client hears of an error.
+      // With acks=0, closing the connection is the only way to report an error.
       .catch(this.#fail)
       .then(() => {
         this.#done(lengthBytes);
@@ -486,21 +495,21 @@ export class KafkaSession implements Session {
     this.#begin(lengthBytes);
     const { recordsEnd, recordsStart } = this.#single;
     const request = new SingleProduce(this.#single, lengthBytes, this.#singleParts);
-    request.onHandled = this.#longRequest.arrived();
-    if (request.isAnswered) this.#responses.add(request);
+    request.onHandled = this.#largeRequest.arrived();
+    if (request.expectsResponse) this.#responses.add(request);
     const batch = this.#reader.bytes.subarray(recordsStart, recordsEnd);
     request.append(batch, this.#orderedAppends());
   }
 
   #onSingleDone(request: SingleProduce): void {
-    // Whatever is wrong ends this connection, and not the others that wait for the same append.
+    // An exception must close only this connection, not the others that wait for the same append.
     try {
       request.onHandled?.();
       this.#done(request.requestBytes);
       if (request.error !== null && this.#isLoggedOut) return this.finish();
-      if (request.isAnswered) this.#responses.ready(request, true);
+      if (request.expectsResponse) this.#responses.ready(request, true);
       else if (request.error !== null) {
-        this.#fail(acksZeroError(refusal(request.index, request.error)));
+        this.#fail(acksZeroError(errorResult(request.index, request.error)));
       }
     } catch (error) {
       this.#fail(error);
@@ -517,16 +526,16 @@ export class KafkaSession implements Session {
     this.#inFlightBytes -= lengthBytes;
     this.#oneDone?.resolve();
     this.#oneDone = null;
-    if (this.#isDismissed) this.finishWhenIdle();
+    if (this.#finishesWhenIdle) this.finishWhenIdle();
   }
 
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
     const { handle, isLookup, isNeverDelayed, isPrompt = false } = schemaOf(api);
     const isProduce = request.api === "Produce";
-    const isAnswered = !isProduce || request.body.acks !== 0;
-    const respond: Respond | null = isAnswered ? this.#responses.reserve(isPrompt) : null;
-    // Produce requests run concurrently, so each takes its state along.
+    const expectsResponse = !isProduce || request.body.acks !== 0;
+    const respond: Respond | null = expectsResponse ? this.#responses.reserve(isPrompt) : null;
+    // Produce requests run concurrently, so each one owns its state reservation.
     const releases = isProduce ? [this.#admission.detachState()] : [];
     const release = () => releases.forEach((each) => each());
     try {
@@ -553,7 +562,7 @@ export class KafkaSession implements Session {
     }
   }
 
-  /** The response tells how long the user's quota delays the next request: clients wait by themselves (KIP-219). */
+  /** Encodes a response with the user's throttle time, for which clients back off (KIP-219). */
   *#encode(
     header: ResponseHeader<ApiName>,
     response: ResponseOf<ApiName>,
@@ -569,7 +578,7 @@ export class KafkaSession implements Session {
     const { access } = this.#client;
     return {
       ...this.#shared,
-      // Fetch admits each read by itself: it goes on with other partitions instead of waiting.
+      // Fetch reserves memory per read, so that it can continue with other partitions instead of waiting.
       broker: api === "Fetch" ? access.broker() : this.#admission.broker(access.broker()),
       mustLogIn: access.mustLogIn,
       version,
@@ -578,7 +587,7 @@ export class KafkaSession implements Session {
     };
   }
 
-  /** All batches of a connection take the same way, unless the node starts or stops meanwhile. */
+  /** Returns the connection's append path. It changes only when the node starts or stops. */
   #orderedAppends(): OrderedAppends {
     const broker = this.#client.access.broker();
     if (this.#appends?.broker !== broker) {
@@ -587,25 +596,25 @@ export class KafkaSession implements Session {
     return this.#appends.ordered;
   }
 
-  async #waitFor(growth: DataWait): Promise<void> {
-    this.#wait = growth;
-    if (this.#isFinishing || this.#hasLeft) growth.cancel();
+  async #waitFor(dataWait: DataWait): Promise<void> {
+    this.#wait = dataWait;
+    if (this.#isFinishing || this.#hasLeft) dataWait.cancel();
     else this.#readAhead();
-    await growth.done;
+    await dataWait.done;
     this.#wait = null;
   }
 
-  /** Reads on while a request waits. Otherwise nobody would notice that the client closes the connection. */
+  /** Keeps reading during a long poll, to detect when the client disconnects. */
   #readAhead(): void {
     const { bufferedBytes, pendingBytes } = this.#reader;
-    const isMuch = bufferedBytes >= READ_AHEAD_BYTES_MAX || pendingBytes >= LONG_REQUEST_BYTES_MIN;
+    const isMuch = bufferedBytes >= READ_AHEAD_BYTES_MAX || pendingBytes >= LARGE_REQUEST_BYTES_MIN;
     if (this.#ahead !== null || isMuch) return;
     this.#ahead = this.#client.connection.read(this.#reader.space());
     this.#client.guard.detach(this.#ahead.then(this.#onReadAhead, () => this.#onReadAhead(null)));
   }
 
   readonly #onReadAhead = (count: number | null): void => {
-    if (!this.#isServing) return; // `#serveReads` waits for it
+    if (!this.#isServing) return; // `#serveReads` awaits this read
     if (count === null) {
       this.#hasLeft = true;
       return this.#wait?.cancel();
@@ -622,7 +631,7 @@ function schemaOf(api: ApiName): ApiSchema & { readonly handle: Handler<ApiSchem
   return APIS[api] as unknown as ReturnType<typeof schemaOf>;
 }
 
-/** Returns the function that makes a session for each client. */
+/** Returns a factory for Kafka sessions. */
 export function openKafka(
   parts: KafkaParts,
   shareSessions: NodeShareSessions = new Map(),

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { MemoryPool, UnavailableError } from "../../common/mod.ts";
-import { BufferBudget, DisconnectError, LONG_REQUEST_BYTES_MIN } from "../mod.ts";
+import { BufferBudget, DisconnectError, LARGE_REQUEST_BYTES_MIN } from "../mod.ts";
 import type { HeldRequest } from "../../features/groups/mod.ts";
 import { ELEMENTS_PER_STEP, ERROR_CODES } from "./codec/mod.ts";
 import { decodeResponse } from "./client/mod.ts";
@@ -33,7 +33,7 @@ function fetchFrom(fetchOffset: number, partition = 0) {
   return { topic: "t", partitions: [{ partition, fetchOffset, partitionMaxBytes: 1e6 }] };
 }
 
-Deno.test("KafkaSession stores batches, and serves them as they came", async () => {
+Deno.test("KafkaSession stores batches and serves them unchanged", async () => {
   const { client } = await clientWithTopic();
   assert.equal((await produce(client, batchOf("a", "b"))).baseOffset, 0);
   assert.equal((await produce(client, batchOf("c"))).baseOffset, 2);
@@ -45,7 +45,7 @@ Deno.test("KafkaSession stores batches, and serves them as they came", async () 
   assert.deepEqual(records?.subarray(sent.length + 16), batchOf("c").subarray(16));
 });
 
-Deno.test("KafkaSession handles Produce requests at the same time, and answers in their order", async () => {
+Deno.test("KafkaSession handles Produce requests concurrently and responds in order", async () => {
   const { broker, client } = await clientWithTopic();
   let commit = () => {};
   broker.committing = new Promise((resolve) => commit = resolve);
@@ -68,12 +68,12 @@ Deno.test("KafkaSession keeps Produce requests in order if one has many partitio
   ));
   const first = client.ask("Produce", 9, { acks: -1, topicData: [{ name: "t", partitionData }] });
   const second = produce(client, batchOf("b"));
-  const answers = (await first).responses[0]!.partitionResponses;
-  assert.deepEqual(answers.map(({ index }) => index), partitionData.map(({ index }) => index));
-  assert.deepEqual([answers.at(-1)!.baseOffset, (await second).baseOffset], [0, 1]);
+  const results = (await first).responses[0]!.partitionResponses;
+  assert.deepEqual(results.map(({ index }) => index), partitionData.map(({ index }) => index));
+  assert.deepEqual([results.at(-1)!.baseOffset, (await second).baseOffset], [0, 1]);
 });
 
-Deno.test("KafkaSession answers a waiting Fetch when messages come", async () => {
+Deno.test("KafkaSession completes a waiting Fetch when records arrive", async () => {
   const { broker, client } = await clientWithTopic(2);
   const other = new TestClient(broker);
   const topics = [fetchFrom(0), fetchFrom(0, 1)];
@@ -83,7 +83,7 @@ Deno.test("KafkaSession answers a waiting Fetch when messages come", async () =>
   assert.deepEqual(responses.map(({ partitions }) => partitions[0]?.highWatermark), [0, 1]);
 });
 
-Deno.test("KafkaSession ends a waiting Fetch when the client closes the connection", async () => {
+Deno.test("KafkaSession cancels a waiting Fetch when the client disconnects", async () => {
   const { broker } = await clientWithTopic();
   const client = new TestClient(broker);
   let waits = 0;
@@ -92,20 +92,20 @@ Deno.test("KafkaSession ends a waiting Fetch when the client closes the connecti
   const request = { maxWaitMs: 60_000, minBytes: 1, topics: [fetchFrom(0)] };
   const ask = () => client.ask("Fetch", 11, request).catch(() => "unanswered");
   const startMs = performance.now();
-  const answers = [ask()];
+  const results = [ask()];
   while (waits === 0) await new Promise((resolve) => setTimeout(resolve));
-  // Requests that come meanwhile are read, too.
+  // Requests that arrive during the wait are also read.
   for (let i = 0; i < 2; i++) {
-    answers.push(ask());
+    results.push(ask());
     await new Promise((resolve) => setTimeout(resolve));
   }
   client.close();
   await client.ended;
   assert.ok(performance.now() - startMs < 30_000, "it doesn't wait until the time is up");
-  await Promise.all(answers);
+  await Promise.all(results);
 });
 
-Deno.test("KafkaSession answers requests that come while a Fetch waits", async () => {
+Deno.test("KafkaSession responds to requests that arrive while a Fetch waits", async () => {
   const { broker, client } = await clientWithTopic();
   const request = { maxWaitMs: 60_000, minBytes: 1, topics: [fetchFrom(0)] };
   const waiting = client.ask("Fetch", 11, request);
@@ -117,7 +117,7 @@ Deno.test("KafkaSession answers requests that come while a Fetch waits", async (
   assert.deepEqual((await Promise.all(later)).map(({ baseOffset }) => baseOffset), [1, 2]);
 });
 
-Deno.test("KafkaSession answers a request that comes while it rests after a Fetch", async () => {
+Deno.test("KafkaSession responds to a request that arrives while it yields after a Fetch", async () => {
   const { broker } = await clientWithTopic();
   const turns = new RealClock().turns;
   const rests: (() => void)[] = [];
@@ -129,7 +129,7 @@ Deno.test("KafkaSession answers a request that comes while it rests after a Fetc
   await new Promise((resolve) => setTimeout(resolve, 5));
   await broker.openAppends().append("t", batchOf("a"));
   await waiting;
-  // The read that began while the Fetch waited brings it.
+  // The read-ahead that started during the Fetch receives this request.
   const next = client.ask("Metadata", 7, { topics: null });
   await new Promise((resolve) => setTimeout(resolve, 5));
   assert.equal(rests.length, 1);
@@ -139,7 +139,7 @@ Deno.test("KafkaSession answers a request that comes while it rests after a Fetc
   clearTimeout(timer);
 });
 
-Deno.test("KafkaSession answers a Fetch at once if a partition has an error", async () => {
+Deno.test("KafkaSession completes a Fetch immediately if a partition has an error", async () => {
   const { client } = await clientWithTopic();
   const topics = [fetchFrom(0), fetchFrom(0, 7), fetchFrom(5)];
   const { responses } = await client.ask("Fetch", 11, { maxWaitMs: 60_000, minBytes: 1, topics });
@@ -150,7 +150,7 @@ Deno.test("KafkaSession answers a Fetch at once if a partition has an error", as
   ]);
 });
 
-Deno.test("KafkaSession takes a topic's id for its name in a Fetch", async () => {
+Deno.test("KafkaSession accepts a topic id instead of a name in a Fetch", async () => {
   const { broker, client } = await clientWithTopic();
   await produce(client, batchOf("a"));
   const topic = broker.describeTopics()[0]!.topicId;
@@ -160,13 +160,13 @@ Deno.test("KafkaSession takes a topic's id for its name in a Fetch", async () =>
   assert.equal(found?.partitions[0]?.highWatermark, 1);
 });
 
-Deno.test("KafkaSession answers a Fetch without partitions at once", async () => {
+Deno.test("KafkaSession completes a Fetch without partitions immediately", async () => {
   const { client } = await clientWithTopic();
   const request = { maxWaitMs: 60_000, minBytes: 1, topics: [] };
   assert.deepEqual((await client.ask("Fetch", 11, request)).responses, []);
 });
 
-Deno.test("KafkaSession answers a Fetch for all partitions, and with one batch if the limit is small", async () => {
+Deno.test("KafkaSession fetches from all partitions, and returns one batch if the size limit is small", async () => {
   const { client } = await clientWithTopic(2);
   for (const partition of [0, 1]) await produce(client, batchOf("a".repeat(1000)), partition);
   const topics = [fetchFrom(1), fetchFrom(0), fetchFrom(0, 1)];
@@ -176,7 +176,7 @@ Deno.test("KafkaSession answers a Fetch for all partitions, and with one batch i
   assert.deepEqual(found.map(({ highWatermark }) => highWatermark), [1, 1, 1]);
 });
 
-Deno.test("KafkaSession looks again for a Fetch only when there are new messages", async () => {
+Deno.test("KafkaSession retries a waiting Fetch only when there are new records", async () => {
   const { broker, client } = await clientWithTopic();
   await produce(client, batchOf("a"));
   let fetches = 0;
@@ -188,7 +188,7 @@ Deno.test("KafkaSession looks again for a Fetch only when there are new messages
   assert.ok(fetches <= 4, `${fetches} fetches`);
 });
 
-Deno.test("KafkaSession reads the same messages a few times only while a Fetch waits for more", async () => {
+Deno.test("KafkaSession rereads the same records only a few times while a Fetch waits for minBytes", async () => {
   const { broker, client } = await clientWithTopic();
   let fetches = 0;
   const fetch = broker.fetch.bind(broker);
@@ -202,32 +202,32 @@ Deno.test("KafkaSession reads the same messages a few times only while a Fetch w
   assert.ok(fetches < 12, `${fetches} fetches`);
 });
 
-Deno.test("KafkaSession holds long batches only while there is room for them", async () => {
+Deno.test("KafkaSession holds large batches only while memory is available", async () => {
   const { broker } = await clientWithTopic(2);
   for (const partition of ["t", "t/1"]) {
     await broker.openAppends().append(partition, batchOf("a".repeat(2e6)));
   }
-  const longMessages = new MemoryPool(3e6, new RealClock());
-  const client = new TestClient(broker, { longMessages });
+  const largeMessages = new MemoryPool(3e6, new RealClock());
+  const client = new TestClient(broker, { largeMessages });
   const fetchBoth = async () => {
     const topics = [fetchFrom(0), fetchFrom(0, 1)];
     const { responses } = await client.ask("Fetch", 11, { maxBytes: 1e7, minBytes: 1, topics });
     return responses.map(({ partitions }) => partitions[0]!.records!.length > 0);
   };
   assert.deepEqual(await fetchBoth(), [true, false]);
-  assert.equal(longMessages.usedBytes, 0, "all room was given back");
-  const other = longMessages.charge(3e6, "other");
-  let isAnswered = false;
-  const waiting = fetchBoth().finally(() => isAnswered = true);
+  assert.equal(largeMessages.usedBytes, 0, "all room was given back");
+  const other = largeMessages.charge(3e6, "other");
+  let expectsResponse = false;
+  const waiting = fetchBoth().finally(() => expectsResponse = true);
   await new Promise((resolve) => setTimeout(resolve));
-  assert.equal(isAnswered, false);
+  assert.equal(expectsResponse, false);
   other.release();
   assert.deepEqual(await waiting, [true, false]);
 });
 
-Deno.test("KafkaSession lets others work while it handles a request with many partitions", async () => {
+Deno.test("KafkaSession yields while it handles a request with many partitions", async () => {
   const { broker } = await clientWithTopic();
-  // Each look at the clock costs some time, however fast the machine is.
+  // Each clock read advances the time, so the test doesn't depend on the host's speed.
   let nowMs = 0;
   const clock = Object.assign(new RealClock(), { nowMs: () => nowMs += 0.05 });
   const client = new TestClient(broker, { turns: clock.turns });
@@ -263,11 +263,11 @@ Deno.test("KafkaSession lets others work while it handles a request with many pa
   }
 });
 
-Deno.test("KafkaSession refuses damaged batches, each with its error", async () => {
+Deno.test("KafkaSession rejects each corrupt batch with its own error", async () => {
   const { client } = await clientWithTopic();
-  const damaged = batchOf("a");
-  damaged[damaged.length - 2]! ^= 1;
-  assert.equal((await produce(client, damaged)).errorCode, ERROR_CODES.CORRUPT_MESSAGE);
+  const corrupt = batchOf("a");
+  corrupt[corrupt.length - 2]! ^= 1;
+  assert.equal((await produce(client, corrupt)).errorCode, ERROR_CODES.CORRUPT_MESSAGE);
   const old = batchOf("a");
   old[16] = 1;
   const { errorCode, errorMessage } = await produce(client, old);
@@ -277,19 +277,19 @@ Deno.test("KafkaSession refuses damaged batches, each with its error", async () 
   assert.equal((await produce(client, large)).errorCode, ERROR_CODES.MESSAGE_TOO_LARGE);
 });
 
-Deno.test("KafkaSession closes the connection of a client that sends nonsense", async () => {
+Deno.test("KafkaSession closes the connection after a malformed request", async () => {
   const client = new TestClient(new MemoryBroker());
   await client.send(Uint8Array.of(0, 0, 0, 4, 0, 99, 0, 0));
   await assert.rejects(client.ended, DisconnectError);
 });
 
-Deno.test("KafkaSession closes the connection at a request that is too long, and says so", async () => {
+Deno.test("KafkaSession closes the connection after an oversized request and reports the reason", async () => {
   const client = new TestClient(new MemoryBroker());
   await client.send(Uint8Array.of(0x7f, 0, 0, 0));
-  await assert.rejects(client.ended, /its request has 2130706432 bytes, and the limit is 1000000/);
+  await assert.rejects(client.ended, /request of 2130706432 bytes exceeds the limit of 1000000/);
 });
 
-Deno.test("KafkaSession answers Produce requests that are too long, and stores what there is room for", async () => {
+Deno.test("KafkaSession responds to an oversized Produce request and stores the batches that fit", async () => {
   for (const version of [8, 9]) {
     const { broker, client } = await clientWithTopic(5);
     const sizes = [1, 1_200_000, 500_000, 600_000, 100_000];
@@ -303,7 +303,7 @@ Deno.test("KafkaSession answers Produce requests that are too long, and stores w
       ERROR_CODES.NONE,
       ERROR_CODES.MESSAGE_TOO_LARGE,
       ERROR_CODES.NONE,
-      ERROR_CODES.NOT_LEADER_OR_FOLLOWER, // it fits into the next request
+      ERROR_CODES.NOT_LEADER_OR_FOLLOWER, // retriable, because this batch fits into the next request
       ERROR_CODES.NONE,
     ]);
     assert.equal((await produce(client, batchOf("b"))).baseOffset, 1, "the connection goes on");
@@ -313,9 +313,9 @@ Deno.test("KafkaSession answers Produce requests that are too long, and stores w
   }
 });
 
-Deno.test("KafkaSession waits for the rest of a request that is too long, and ends if it makes no sense", async () => {
+Deno.test("KafkaSession keeps reading an oversized request, and disconnects if it is malformed", async () => {
   const client = new TestClient(new MemoryBroker());
-  // Produce, version 9. A client id that is longer than all names together may be.
+  // Produce version 9, with a client id that exceeds the size limit for non-batch fields.
   await client.send(Uint8Array.of(0x3f, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 1, 0, 4));
   while (client.session.progress < 2) await new Promise((resolve) => setTimeout(resolve));
   assert.ok(client.session.isMidRequest);
@@ -323,17 +323,17 @@ Deno.test("KafkaSession waits for the rest of a request that is too long, and en
   await assert.rejects(client.ended, DisconnectError);
 });
 
-Deno.test("KafkaSession says which client is too old, and what to do", async () => {
+Deno.test("KafkaSession reports which client is too old and how to fix it", async () => {
   const client = new TestClient(new MemoryBroker());
   const oldProduce = [0, 0, 0, 1, 0, 0, 0, 7, 0, 3, ...new TextEncoder().encode("old")];
   await assert.rejects(client.exchange(Uint8Array.from(oldProduce)));
   await assert.rejects(
     client.ended,
-    /client id "old": Version 1 of API Produce .* but 3 to 12.*update the client/,
+    /client id "old": Version 1 of API Produce .*supported: 3 to 12.*upgrade the client/,
   );
 });
 
-Deno.test("KafkaSession answers a newer ApiVersions with what there is", async () => {
+Deno.test("KafkaSession responds to an unsupported ApiVersions version with the supported versions", async () => {
   const client = new TestClient(new MemoryBroker());
   const request = Uint8Array.of(0, 18, 0, 99, 0, 0, 0, 1);
   const header = { api: "ApiVersions", version: 0, clientId: null, correlationId: 1 } as const;
@@ -342,17 +342,17 @@ Deno.test("KafkaSession answers a newer ApiVersions with what there is", async (
   assert.ok(apiKeys.some(({ apiKey, minVersion }) => apiKey === 0 && minVersion === 0));
 });
 
-Deno.test("KafkaSession gives the room of a long request back, also if it was ApiVersions", async () => {
-  const lengthBytes = 2 * LONG_REQUEST_BYTES_MIN;
-  const longRequests = new MemoryPool(lengthBytes, new RealClock());
-  const client = new TestClient(new MemoryBroker(), { longRequests, maxFrameBytes: lengthBytes });
+Deno.test("KafkaSession releases the reservation of a large ApiVersions request", async () => {
+  const lengthBytes = 2 * LARGE_REQUEST_BYTES_MIN;
+  const largeRequests = new MemoryPool(lengthBytes, new RealClock());
+  const client = new TestClient(new MemoryBroker(), { largeRequests, maxFrameBytes: lengthBytes });
   const request = new Uint8Array(lengthBytes);
   request.set([0, 18, 0, 99]);
   await client.exchange(request);
-  assert.equal(longRequests.usedBytes, 0);
+  assert.equal(largeRequests.usedBytes, 0);
 });
 
-Deno.test("KafkaSession names a coordinator for each group and transactional id", async () => {
+Deno.test("KafkaSession returns a coordinator for each group and transactional id", async () => {
   const client = new TestClient(new MemoryBroker());
   const find = async (keyType: number) => {
     const request = { coordinatorKeys: ["a", "b"], keyType };
@@ -364,7 +364,7 @@ Deno.test("KafkaSession names a coordinator for each group and transactional id"
   assert.equal((await find(9))[0]![2], ERROR_CODES.INVALID_REQUEST);
 });
 
-Deno.test("KafkaSession assigns a topic's partitions to nodes only where there is no choice", async () => {
+Deno.test("KafkaSession accepts a manual replica assignment only if it lists exactly the cluster's nodes", async () => {
   const client = new TestClient(new MemoryBroker());
   const assign = async (name: string, brokerIds: number[]) => {
     const assignments = [0, 1].map((partitionIndex) => ({ partitionIndex, brokerIds }));
@@ -379,7 +379,7 @@ Deno.test("KafkaSession assigns a topic's partitions to nodes only where there i
   assert.equal(errorCode, ERROR_CODES.INVALID_REPLICA_ASSIGNMENT);
 });
 
-Deno.test("KafkaSession refuses to delete records before an impossible offset", async () => {
+Deno.test("KafkaSession rejects DeleteRecords with an invalid offset", async () => {
   const { client } = await clientWithTopic();
   await produce(client, batchOf("a", "b", "c"));
   const deleteBefore = async (offset: number) => {
@@ -393,7 +393,7 @@ Deno.test("KafkaSession refuses to delete records before an impossible offset", 
   assert.equal(await deleteBefore(-1), 3, "all");
 });
 
-Deno.test("KafkaSession gives the memory for a response back if a Fetch fails", async () => {
+Deno.test("KafkaSession releases the response memory if a Fetch fails", async () => {
   const responses = new BufferBudget(1e6);
   const topicName = () => Promise.reject(new UnavailableError("this node is starting"));
   const client = new TestClient(Object.assign(new MemoryBroker(), { topicName }), { responses });
@@ -404,7 +404,7 @@ Deno.test("KafkaSession gives the memory for a response back if a Fetch fails", 
   assert.ok(responses.take(1e6));
 });
 
-Deno.test("KafkaSession tells clients how long their quota delays them", async () => {
+Deno.test("KafkaSession reports the throttle time to clients", async () => {
   const { broker } = await clientWithTopic();
   let passed = 0;
   const client = new TestClient(broker, {
@@ -413,28 +413,28 @@ Deno.test("KafkaSession tells clients how long their quota delays them", async (
   });
   const { throttleTimeMs, responses } = await client.ask("Fetch", 11, { topics: [fetchFrom(0)] });
   assert.deepEqual([throttleTimeMs, responses.length, passed], [1234, 1, 0]);
-  // A member that has read a lot mustn't be taken for dead.
+  // A member over quota must not be removed from its group.
   const heartbeat = { groupId: "g", generationId: 1, memberId: "m" };
   assert.equal((await client.ask("Heartbeat", 3, heartbeat)).throttleTimeMs, 0);
   assert.equal(passed, 1);
 });
 
-Deno.test("KafkaSession sends its client to another node while this one can't serve it", async () => {
+Deno.test("KafkaSession disconnects its client while the node isn't serving", async () => {
   const { broker, client } = await clientWithTopic();
   let commit = () => {};
   broker.committing = new Promise((resolve) => commit = resolve);
   const produced = produce(client, batchOf("a"));
   while ((await broker.offsets("t")).next < 1) await new Promise((resolve) => setTimeout(resolve));
   broker.isNotServing = true;
-  const refused = assert.rejects(produce(client, batchOf("b")));
+  const rejected = assert.rejects(produce(client, batchOf("b")));
   await new Promise((resolve) => setTimeout(resolve, 5));
   commit();
   assert.equal((await produced).baseOffset, 0, "what was begun is answered");
-  await refused;
+  await rejected;
   await client.ended;
 });
 
-Deno.test("KafkaSession returns no more messages than the user's quota allows in a few seconds", async () => {
+Deno.test("KafkaSession limits a Fetch response to a few seconds of the user's quota", async () => {
   const { broker } = await clientWithTopic();
   const appends = broker.openAppends();
   for (let i = 0; i < 20; i++) await appends.append("t", batchOf("a".repeat(100_000)));
@@ -450,7 +450,7 @@ Deno.test("KafkaSession returns no more messages than the user's quota allows in
   assert.ok(length > 100_000 && length <= 500_000, `${length}`);
 });
 
-Deno.test("KafkaSession.finish() answers what was read", async () => {
+Deno.test("KafkaSession.finish() responds to the requests that were already read", async () => {
   const { broker, client } = await clientWithTopic();
   let commit = () => {};
   broker.committing = new Promise((resolve) => commit = resolve);
@@ -462,7 +462,7 @@ Deno.test("KafkaSession.finish() answers what was read", async () => {
   await client.ended;
 });
 
-Deno.test("KafkaSession.finish() answers also what it reads while it waits for appends", async () => {
+Deno.test("KafkaSession.finish() also responds to requests that it reads while waiting for appends", async () => {
   const { broker, client } = await clientWithTopic();
   const produceLater = async (value: string) => {
     const { next } = await broker.offsets("t");
@@ -483,33 +483,33 @@ Deno.test("KafkaSession.finish() answers also what it reads while it waits for a
   await client.ended;
 });
 
-Deno.test("KafkaSession gives the room for long requests back when groups count a JoinGroup that waits", async () => {
-  const headroomBytes = 2 * LONG_REQUEST_BYTES_MIN;
-  const longRequests = new MemoryPool(headroomBytes, new RealClock());
+Deno.test("KafkaSession releases a large JoinGroup's reservation once the coordinator accounts for it", async () => {
+  const headroomBytes = 2 * LARGE_REQUEST_BYTES_MIN;
+  const largeRequests = new MemoryPool(headroomBytes, new RealClock());
   const broker = new MemoryBroker();
   const held = Promise.withResolvers<HeldRequest>();
   const joined = Promise.withResolvers<never>();
   broker.groups.join = (_, request) => (held.resolve(request.held!), joined.promise);
-  const client = new TestClient(broker, { longRequests, maxFrameBytes: headroomBytes });
-  const answer = client.ask("JoinGroup", 3, {
+  const client = new TestClient(broker, { largeRequests, maxFrameBytes: headroomBytes });
+  const response = client.ask("JoinGroup", 3, {
     groupId: "g",
     sessionTimeoutMs: 10_000,
     memberId: "",
     protocolType: "consumer",
-    protocols: [{ name: "range", metadata: new Uint8Array(LONG_REQUEST_BYTES_MIN) }],
+    protocols: [{ name: "range", metadata: new Uint8Array(LARGE_REQUEST_BYTES_MIN) }],
   });
   const { bytes, onCounted } = await held.promise;
-  assert.ok(bytes > LONG_REQUEST_BYTES_MIN);
-  assert.ok(longRequests.usedBytes > 0);
+  assert.ok(bytes > LARGE_REQUEST_BYTES_MIN);
+  assert.ok(largeRequests.usedBytes > 0);
   onCounted();
-  assert.equal(longRequests.usedBytes, 0);
+  assert.equal(largeRequests.usedBytes, 0);
   joined.reject(new UnavailableError("it ends"));
-  await answer;
-  assert.equal(longRequests.usedBytes, 0, "it is given back once");
+  await response;
+  assert.equal(largeRequests.usedBytes, 0, "it is given back once");
   client.close();
 });
 
-Deno.test("KafkaSession decodes and encodes a message with many elements in several turns", async () => {
+Deno.test("KafkaSession decodes and encodes a message with many elements over several event loop turns", async () => {
   const elements = 5 * ELEMENTS_PER_STEP;
   let taken = 0;
   class CountedTurns extends Scheduler {
@@ -518,7 +518,7 @@ Deno.test("KafkaSession decodes and encodes a message with many elements in seve
       return super.next(lane);
     }
   }
-  // The time is never up.
+  // The time slice never expires.
   const turns = new CountedTurns(Object.assign(new RealClock(), { nowMs: () => 0 }));
   const client = new TestClient(new MemoryBroker(), { turns });
   const topics = Array.from({ length: elements }, (_, i) => ({ name: `t${i}` }));

@@ -1,8 +1,8 @@
 /**
- * The protocol of Kafka's clients. `kafka_session.ts` serves a connection. `apis/` has a file for each API: its versions, the
- * fields of its messages, and its handler. `frames.ts` reads requests and writes responses, with `codec/`.
+ * The Kafka protocol. `kafka_session.ts` serves a connection. `apis/` has one file per API, with its versions, schemas
+ * and handler. `frames.ts` decodes requests and encodes responses, using `codec/`.
  *
- * Uses the broker, `messages/` for the batches, and the limits that all protocols share.
+ * Uses `broker/`, `records/` for record batches, and the limits in `protocols/` that all protocols share.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Classifies a Kafka request before it is decoded: the memory that it holds (see `admission.ts`), and its quota.
+ * Classifies a Kafka request before it is decoded: its memory estimate (see `admission.ts`) and how it is throttled.
  *
  * @module
  */
@@ -8,12 +8,12 @@ import { PARTITION_STATE_BYTES } from "../mod.ts";
 import type { ApiSchema } from "./codec/mod.ts";
 import { type ApiName, APIS } from "./frames.ts";
 
-/** Bytes of objects for each byte of a request. Measured for Fetch, which needs the most. */
+/** Estimated heap bytes per request byte. Measured for Fetch, which has the highest ratio. */
 const STATE_BYTES_PER_BYTE = 16;
 
 /**
- * APIs that touch only what the request names, and that must not queue behind reports. Any other API, also a new one,
- * counts as one that touches every partition of the cluster.
+ * APIs whose memory use is proportional to the request size. They must not queue behind large metadata responses. Any
+ * other API, including a new one, is assumed to touch every partition in the cluster.
  */
 const PROPORTIONAL_APIS: readonly ApiName[] = [
   "AddOffsetsToTxn",
@@ -61,7 +61,7 @@ export function isNeverDelayedFrame(frame: Uint8Array): boolean {
   return NEVER_DELAYED_KEYS.has(keyOf(frame));
 }
 
-/** Whether a request's frame is a Produce request. Most of its bytes are records, which need no objects. */
+/** Whether a frame is a Produce request. Such a frame consists mostly of records, which aren't decoded into objects. */
 export function isProduceFrame(frame: Uint8Array): boolean {
   return keyOf(frame) === APIS.Produce.key;
 }

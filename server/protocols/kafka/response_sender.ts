@@ -1,5 +1,5 @@
 /**
- * Sends the responses of one connection in the order of their requests. Some are ready later than those after them.
+ * Sends the responses of one connection in request order, although they may become ready out of order.
  *
  * @module
  */
@@ -8,25 +8,25 @@ import { type Clock, joinBytes, nextTurn } from "../../../world/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { lengthOf, WireWriter } from "./codec/mod.ts";
 
-/** Responses, or parts of them, that are shorter than this are sent together. */
+/** Target size of one write, in bytes. Smaller responses and slices are coalesced. */
 const WRITE_BYTES = 64 * 1024;
 
 const DONE = Promise.resolve();
 
-/** A response whose place is reserved. It is written when it is sent, so that short ones need no buffer of their own. */
+/** A slot in the response queue. It is serialized when it is sent, so a small response needs no buffer of its own. */
 export abstract class ReservedResponse {
   isReady = false;
-  /** Once it is ready. */
+  /** The encoded size. Valid only once the response is ready. */
   abstract readonly lengthBytes: number;
   abstract writeTo(writer: WireWriter): void;
-  /** It was sent, or is dropped. */
+  /** Called when the response is sent or dropped. */
   release(): void {}
 }
 
-/** Gives a reserved place its response. Call it once. `release`: the parts are no longer needed. */
+/** Fills a reserved slot. Call it once. `release` is called when the slices are no longer needed. */
 export type Respond = (parts: readonly Uint8Array[], release?: () => void) => void;
 
-/** A response that has its bytes already. */
+/** A response that is already encoded. */
 class EncodedResponse extends ReservedResponse {
   #parts: readonly Uint8Array[] = [];
   #release: (() => void) | undefined;
@@ -49,18 +49,18 @@ class EncodedResponse extends ReservedResponse {
   }
 }
 
-/** One per connection. */
+/** Owns the response queue of one connection. The Kafka session reserves a slot for each request. */
 export class ResponseSender {
   readonly #connection: ClientConnection;
   readonly #clock: Clock;
   readonly #responses: ReservedResponse[] = [];
   readonly #writer = new WireWriter();
-  /** What the writer has: it is being sent. */
+  /** The responses in the current write. */
   readonly #written: ReservedResponse[] = [];
   #readyBytes = 0;
   #sending: Promise<void> | null = null;
   #isDiscarded = false;
-  /** Why it has closed the connection. */
+  /** The write error that closed the connection, or `null`. */
   failure: unknown = null;
 
   constructor(connection: ClientConnection, clock: Clock) {
@@ -68,12 +68,12 @@ export class ResponseSender {
     this.#clock = clock;
   }
 
-  /** Bytes of responses that are ready and not sent. */
+  /** Total size of the responses that are ready but not yet sent, in bytes. */
   get bufferedBytes(): number {
     return this.#readyBytes;
   }
 
-  /** Reserves the next place. The response is sent when it is ready, and all before it are. `isPrompt`: see {@link ready}. */
+  /** Reserves the next slot and returns the function that fills it. For `isPrompt`, see {@link ready}. */
   reserve(isPrompt = false): Respond {
     const response = new EncodedResponse();
     this.add(response);
@@ -83,15 +83,15 @@ export class ResponseSender {
     };
   }
 
-  /** The same for a response of another kind. Call {@link ready} later. */
+  /** Enqueues a response that encodes itself. Call {@link ready} when it is complete. */
   add(response: ReservedResponse): void {
     this.#responses.push(response);
   }
 
   /**
-   * Sends the response as soon as all before it are sent.
+   * Marks a response as ready. It is sent after all earlier responses.
    *
-   * @param isPrompt It doesn't wait for others that become ready later in this turn of the event loop.
+   * @param isPrompt Whether to send without waiting for other responses that become ready in this event loop turn.
    */
   ready(response: ReservedResponse, isPrompt = false): void {
     if (this.#isDiscarded) return response.release();
@@ -100,15 +100,15 @@ export class ResponseSender {
     this.#send(isPrompt);
   }
 
-  /** Resolves when the client has received everything that is ready now, or the connection is closed. */
+  /** Resolves when all responses that can be sent now are written, or the connection is closed. */
   send(): Promise<void> {
     return this.#send(false);
   }
 
   /**
-   * Responses that become ready in the same turn go out together. librdkafka relies on it: it sends two requests for
-   * metadata when it connects, and drops the connection, and with it the second response, after the first one. Those to
-   * Produce become ready at the same moment, if their batches were committed together.
+   * Coalesces the responses that become ready in the same event loop turn. librdkafka relies on this: it sends two
+   * Metadata requests on connect and disconnects after the first response, so it would lose a later second one. Produce
+   * responses become ready simultaneously if their batches were committed together.
    */
   #send(isPrompt: boolean): Promise<void> {
     if (this.#sending !== null) return this.#sending;
@@ -122,7 +122,7 @@ export class ResponseSender {
     return undefined;
   };
 
-  /** Mostly there are none. */
+  /** Runs after the first write. Usually no further response is ready. */
   readonly #sendOthers = (): Promise<void> | undefined => {
     this.#releaseWritten();
     if (this.#isReady) return this.#sendRest();
@@ -135,11 +135,11 @@ export class ResponseSender {
       await this.#sendOnce();
       this.#releaseWritten();
     }
-    // Without an `await` after the last look at the queue: a response that became ready meanwhile would stay there.
+    // Don't await between the last queue check and this reset. A response that became ready would never be sent.
     this.#sending = null;
   }
 
-  /** A failed write ends the connection, and with it the session's next read. */
+  /** Closes the connection after a failed write, which also ends the session's next read. */
   readonly #onFailed = (error: unknown): void => {
     this.failure = error;
     this.#releaseWritten();
@@ -151,7 +151,7 @@ export class ResponseSender {
     return this.#responses.length > 0 && this.#responses[0]!.isReady;
   }
 
-  /** Sends so many responses from the front as fit into one write, at least one. */
+  /** Sends as many ready responses as fit into one write, and at least one. */
   #sendOnce(): Promise<void> {
     const writer = this.#writer;
     while (this.#isReady && writer.lengthBytes < WRITE_BYTES) {
@@ -161,18 +161,18 @@ export class ResponseSender {
     }
     const parts = writer.parts();
     const isShort = parts.length === 1 && parts[0]!.length <= WRITE_BYTES;
-    return isShort ? this.#connection.write(parts[0]!) : this.#sendLong(parts);
+    return isShort ? this.#connection.write(parts[0]!) : this.#sendLarge(parts);
   }
 
-  async #sendLong(parts: readonly Uint8Array[]): Promise<void> {
+  async #sendLarge(parts: readonly Uint8Array[]): Promise<void> {
     const connection = this.#connection;
     for (let rest = parts; rest.length > 0;) {
       rest = after(rest, connection.sendParts(rest));
       if (rest.length === 0) return;
-      // Only a write waits for room.
-      const piece = firstChunk(rest);
-      await connection.write(piece);
-      rest = after(rest, piece.length);
+      // `sendParts` doesn't block, so use `write` to wait for space in the socket buffer.
+      const chunk = firstChunk(rest);
+      await connection.write(chunk);
+      rest = after(rest, chunk.length);
     }
   }
 
@@ -185,14 +185,14 @@ export class ResponseSender {
     this.#written.length = 0;
   }
 
-  /** Drops everything, after the connection was closed. */
+  /** Drops all queued responses. Call it after the connection is closed. */
   discard(): void {
     this.#isDiscarded = true;
     for (const response of this.#responses.splice(0)) response.release();
   }
 }
 
-/** What follows the first so many bytes. */
+/** Returns the slices that remain after skipping `bytes` bytes. */
 function after(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   let index = 0;
   while (index < parts.length && bytes >= parts[index]!.length) bytes -= parts[index++]!.length;
@@ -201,7 +201,7 @@ function after(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   return rest;
 }
 
-/** The first part, joined with those after it if they are short, for few and large writes. */
+/** Returns the first slice, joined with the following ones up to `WRITE_BYTES` to reduce the number of writes. */
 function firstChunk(parts: readonly Uint8Array[]): Uint8Array {
   let count = 1, bytes = parts[0]!.length;
   while (count < parts.length && (bytes += parts[count]!.length) <= WRITE_BYTES) count++;

@@ -6,7 +6,7 @@ import { ClientConnection } from "../mod.ts";
 import { lengthOf } from "./codec/mod.ts";
 import { ResponseSender } from "./response_sender.ts";
 
-/** Remembers what was written. */
+/** Records all writes. */
 function fakeConnection() {
   const written: string[] = [];
   const write = (bytes: Uint8Array) => {
@@ -19,18 +19,18 @@ function fakeConnection() {
 
 const bytesOf = (text: string) => [new TextEncoder().encode(text)];
 
-Deno.test("ResponseSender writes responses together that become ready in one turn", async () => {
+Deno.test("ResponseSender coalesces responses that become ready in one event loop turn", async () => {
   const { connection, written } = fakeConnection();
   const sender = new ResponseSender(connection, new RealClock());
   const [first, second] = [sender.reserve(), sender.reserve()];
   first(bytesOf("a"));
-  for (let i = 0; i < 20; i++) await undefined; // as long as handling another request may take
+  for (let i = 0; i < 20; i++) await undefined; // simulates handling another request
   second(bytesOf("b"));
   await sender.send();
   assert.deepEqual(written, ["ab"]);
 });
 
-Deno.test("ResponseSender writes a prompt response before the turn ends", async () => {
+Deno.test("ResponseSender writes a response with isPrompt before the event loop turn ends", async () => {
   const { connection, written } = fakeConnection();
   const sender = new ResponseSender(connection, new RealClock());
   const [first, second] = [sender.reserve(true), sender.reserve()];
@@ -41,7 +41,7 @@ Deno.test("ResponseSender writes a prompt response before the turn ends", async 
   assert.deepEqual(written, ["a", "b"]);
 });
 
-Deno.test("ResponseSender keeps the order of the requests", async () => {
+Deno.test("ResponseSender preserves request order", async () => {
   const { connection, written } = fakeConnection();
   const sender = new ResponseSender(connection, new RealClock());
   const [first, second] = [sender.reserve(), sender.reserve()];
@@ -53,7 +53,7 @@ Deno.test("ResponseSender keeps the order of the requests", async () => {
   assert.deepEqual(written, ["ab"]);
 });
 
-Deno.test("ResponseSender sends a response that becomes ready while the one before ends", async () => {
+Deno.test("ResponseSender sends a response that becomes ready while the previous write completes", async () => {
   for (let delay = 0; delay < 10; delay++) {
     const { connection, written } = fakeConnection();
     const sender = new ResponseSender(connection, new RealClock());
@@ -67,7 +67,7 @@ Deno.test("ResponseSender sends a response that becomes ready while the one befo
   }
 });
 
-Deno.test("ResponseSender writes exactly the rest of what the system takes at once", async () => {
+Deno.test("ResponseSender writes exactly the remainder after a partial send", async () => {
   const anyLength = fc.constantFrom(0, 1, 4, 5000, 40_000, 100_000);
   const anyLengths = fc.array(anyLength, { minLength: 1 });
   await fc.assert(fc.asyncProperty(anyLengths, anyLengths, async (lengths, taken) => {
@@ -85,7 +85,7 @@ Deno.test("ResponseSender writes exactly the rest of what the system takes at on
   }));
 });
 
-Deno.test("ResponseSender offers all parts again when the system has room", async () => {
+Deno.test("ResponseSender retries the vectored send when the socket buffer has space", async () => {
   const { connection, written } = fakeConnection();
   connection.sendParts = (parts) => written.length === 0 ? 0 : lengthOf(parts);
   const sender = new ResponseSender(connection, new RealClock());

@@ -1,10 +1,10 @@
 /**
- * Produce requests with one batch, from the bytes to the response.
+ * A fast path for Produce requests that contain a single batch.
  *
- * Producers send many of them, each with a few messages. The decoder for all messages makes twenty objects of such a
- * request, and the encoder needs as many for the response. This one makes none: with 256 small requests in flight, a node
- * needs 10 µs of processor time for each, and 23 µs without it. Everything unusual is left to the tables:
- * `apis/produce.ts` has the fields, and a test compares the results.
+ * Producers send many such requests, each with a few records. The generic codec allocates twenty objects to decode one,
+ * and as many to encode its response. This codec allocates none. With 256 small requests in flight, it reduces CPU time
+ * per request from 23 µs to 10 µs. All other cases fall back to the generic codec and the schema in `apis/produce.ts`.
+ * A test verifies that both paths produce the same results.
  *
  * @module
  */
@@ -14,47 +14,47 @@ import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../broker/mod.ts";
 import type { KafkaParts } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
-import { checkBatch, PRODUCE, refusal } from "./apis/produce.ts";
+import { checkBatch, errorResult, PRODUCE } from "./apis/produce.ts";
 import { lengthOf, type WireWriter } from "./codec/mod.ts";
 import type { ResponseHeader, ResponseOf } from "./frames.ts";
 import { ReservedResponse } from "./response_sender.ts";
 
 const { flexible: FLEXIBLE, key: KEY, versions: [FIRST_VERSION, LAST_VERSION] } = PRODUCE;
-/** The versions whose response has these fields. */
+/** The first versions whose responses have these fields. */
 const START_OFFSET_SINCE = 5;
 const RECORD_ERRORS_SINCE = 8;
-/** API key, version and correlation id. */
+/** Size of the API key, version and correlation id, in bytes. */
 const HEADER_BYTES = 8;
 const TIMEOUT_BYTES = 4;
-/** Tagged fields behind the partition, the topic and the request: none of each. */
+/** Size of the empty tagged field sections of the partition, the topic and the request, in bytes. */
 const END_BYTES = 3;
 const NAME_BYTES_MAX = 249;
 
-/** Where the response goes, and in which form. */
+/** The request fields that are needed to encode the response. */
 export interface ProduceHeader {
   readonly version: number;
   readonly correlationId: number;
   readonly topic: string;
-  /** The partition's index. */
+  /** The partition index. */
   readonly index: number;
 }
 
-/** Reads one request after the other. The fields are those of the last one. */
+/** A reusable parser. Its fields describe the request that was parsed last. */
 export class SingleProduceReader implements ProduceHeader {
   version = 0;
   correlationId = 0;
-  /** 0: the client wants no response. -1, 1: it does. */
+  /** 0 means that the client expects no response. Otherwise -1 or 1. */
   acks = 0;
   topic = "";
   index = 0;
-  /** The batch is between these places. */
+  /** Start and end position of the batch in the buffer. */
   recordsStart = 0;
   recordsEnd = 0;
   #at = 0;
 
   /**
-   * Reads the request `bytes[start, end)`. Returns false if it isn't a Produce request with one batch and without a
-   * transaction, or isn't valid: `decodeRequest` knows more.
+   * Parses the request in `bytes[start, end)`. Returns false unless it is a valid, non-transactional Produce request with
+   * a single batch. The caller then falls back to `decodeRequest`.
    */
   read(bytes: Uint8Array, start: number, end: number): boolean {
     this.#at = start;
@@ -67,7 +67,7 @@ export class SingleProduceReader implements ProduceHeader {
       this.#isEnd(bytes, end, isFlexible);
   }
 
-  /** Passes the client's name for itself, and the tagged fields of the header if there are none. */
+  /** Skips the client id. Returns false if its length is invalid or the header has tagged fields. */
   #skipClient(bytes: Uint8Array, isFlexible: boolean): boolean {
     const length = this.#int16(bytes);
     this.#at += Math.max(0, length);
@@ -88,7 +88,7 @@ export class SingleProduceReader implements ProduceHeader {
     return length >= 0;
   }
 
-  /** Makes a string only if the name isn't that of the last request. */
+  /** Reads the topic name. Allocates a string only if the name differs from the previous request's. */
   #readTopic(bytes: Uint8Array, isFlexible: boolean): boolean {
     const length = isFlexible ? this.#unsigned(bytes) - 1 : this.#int16(bytes);
     if (length < 1 || length > NAME_BYTES_MAX) return false;
@@ -101,7 +101,7 @@ export class SingleProduceReader implements ProduceHeader {
     return true;
   }
 
-  /** Also finds out if something was read beyond the end: nothing goes back. */
+  /** Checks that parsing stopped exactly at `end`. This also detects overruns, because the position only increases. */
   #isEnd(bytes: Uint8Array, end: number, isFlexible: boolean): boolean {
     const at = this.#at;
     if (!isFlexible) return at === end;
@@ -118,7 +118,7 @@ export class SingleProduceReader implements ProduceHeader {
     return getInt32(bytes, this.#at - 4);
   }
 
-  /** The number of elements or bytes; -1 for null. */
+  /** Reads an element count or a length, or -1 for null. */
   #count(bytes: Uint8Array, isFlexible: boolean): number {
     return isFlexible ? this.#unsigned(bytes) - 1 : this.#int32(bytes);
   }
@@ -130,7 +130,7 @@ export class SingleProduceReader implements ProduceHeader {
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return wrapU32(value);
     }
-    return 0; // too long: null
+    return 0; // invalid varint: treated as null
   }
 }
 
@@ -140,22 +140,22 @@ function isTextAt(bytes: Uint8Array, start: number, length: number, text: string
   return true;
 }
 
-/** The length of the response that {@link writeProduced} writes. */
+/** Returns the size of the response that {@link writeProduced} writes, in bytes. */
 export function producedBytes({ topic, version }: ProduceHeader): number {
   const hasStart = version >= START_OFFSET_SINCE;
   const hasErrors = version >= RECORD_ERRORS_SINCE;
-  // Length, correlation id, index, error, offset, time, start offset, delay: as `writeProduced` writes them.
+  // Length prefix, correlation id, partition, error code, base offset, append time, log start offset, throttle time.
   const fields = 4 + 4 + 4 + 2 + 8 + 8 + (hasStart ? 8 : 0) + 4 + topic.length;
   if (version < FLEXIBLE) return fields + 4 + 2 + 4 + (hasErrors ? 4 + 2 : 0);
   return fields + 1 + 1 + (topic.length + 1 < 0x80 ? 1 : 2) + 1 + 1 + 1 + END_BYTES;
 }
 
-/** Writes the response to a request whose batch was appended. `throttleTimeMs`: how long the client should wait. */
+/** Writes the response for a successfully appended batch. */
 export function writeProduced(
   writer: WireWriter,
   header: ProduceHeader,
   { appendMs = -1, firstOffset, startOffset, throttleTimeMs }: {
-    /** The time that the leader gave the batch. Default: it has its producer's. */
+    /** The log append time. Omitted if the batch keeps the producer's timestamps. */
     appendMs?: number;
     firstOffset: number;
     startOffset: number;
@@ -183,7 +183,7 @@ export function writeProduced(
   writer.int64(appendMs);
   if (version >= START_OFFSET_SINCE) writer.int64(startOffset);
   if (isFlexible) {
-    writer.int32(0x01000000); // no record errors, no text, no tagged fields of the partition and the topic
+    writer.int32(0x01000000); // no record errors, null error message, no partition or topic tags
   } else if (version >= RECORD_ERRORS_SINCE) {
     writer.int32(0);
     writer.int16(-1);
@@ -192,42 +192,42 @@ export function writeProduced(
   if (isFlexible) writer.int8(0);
 }
 
-/** What all requests of a connection share. */
+/** Dependencies that all single-batch requests of a connection share. */
 export interface SingleProduceParts extends KafkaParts {
   readonly names: PartitionNames;
-  /** How long the user's quota delays the next request after a response with so many bytes. */
+  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   readonly delayMs: (responseBytes: number) => number;
-  /** Encodes a response that says the same. */
+  /** Encodes a response with the generic codec, including the throttle time. */
   readonly encode: (
     header: ResponseHeader<"Produce">,
     response: ResponseOf<"Produce">,
   ) => readonly Uint8Array[];
-  /** Called once, when the batch is committed or refused. */
+  /** Called once, when the batch is committed or rejected. */
   readonly onDone: (request: SingleProduce) => void;
-  /** Called before that if there is no response for the refusal. It ends the connection. */
+  /** Called before `onDone` if the error response cannot be encoded. It closes the connection. */
   readonly onBroken: (error: unknown) => void;
 }
 
-/** One request. It is also its response. */
+/** One single-batch Produce request. The same object is its slot in the response queue. */
 export class SingleProduce extends ReservedResponse implements AppendWaiter, ProduceHeader {
   readonly version: number;
   readonly correlationId: number;
   readonly topic: string;
   readonly index: number;
-  /** Whether the client wants a response. */
-  readonly isAnswered: boolean;
+  /** False if `acks` is 0. */
+  readonly expectsResponse: boolean;
   readonly requestBytes: number;
   readonly #parts: SingleProduceParts;
   #appends: OrderedAppends | null = null;
   #partition = "";
   #firstOffset = 0;
   #appendMs = -1;
-  /** Why the batch was refused; `null`: it wasn't. */
+  /** The reason why the batch was rejected, or `null`. */
   error: unknown = null;
-  /** Releases the memory that the session has reserved for the request. */
+  /** Releases the memory that the session reserved for the request. */
   onHandled: (() => void) | null = null;
-  /** The response then. */
-  #refusal: readonly Uint8Array[] | null = null;
+  /** The encoded error response, if the batch was rejected. */
+  #errorResponse: readonly Uint8Array[] | null = null;
 
   constructor(request: SingleProduceReader, requestBytes: number, parts: SingleProduceParts) {
     super();
@@ -235,12 +235,12 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     this.correlationId = request.correlationId;
     this.topic = request.topic;
     this.index = request.index;
-    this.isAnswered = request.acks !== 0;
+    this.expectsResponse = request.acks !== 0;
     this.requestBytes = requestBytes;
     this.#parts = parts;
   }
 
-  /** Checks the batch, and begins to append it. The bytes are copied before this returns. */
+  /** Validates the batch and starts the append. The bytes are copied before this returns. */
   append(batch: Uint8Array, appends: OrderedAppends): void {
     this.#appends = appends;
     try {
@@ -261,26 +261,28 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   reject(error: unknown): void {
     const { correlationId, index, topic: name, version } = this;
     this.error = error;
-    // The caller also serves the other connections that wait for the same append.
+    // Must not throw, because the caller also completes other connections' requests for the same append.
     try {
-      const partitionResponses = [refusal(index, error)];
-      this.#refusal = this.#parts.encode(
+      const partitionResponses = [errorResult(index, error)];
+      this.#errorResponse = this.#parts.encode(
         { api: "Produce", version, correlationId },
         { responses: [{ name, partitionResponses }] },
       );
     } catch (bug) {
-      this.#refusal = [];
+      this.#errorResponse = [];
       this.#parts.onBroken(bug);
     }
     this.#parts.onDone(this);
   }
 
   get lengthBytes(): number {
-    return this.#refusal === null ? producedBytes(this) : lengthOf(this.#refusal);
+    return this.#errorResponse === null ? producedBytes(this) : lengthOf(this.#errorResponse);
   }
 
   writeTo(writer: WireWriter): void {
-    if (this.#refusal !== null) return this.#refusal.forEach((part) => writer.raw(part));
+    if (this.#errorResponse !== null) {
+      return this.#errorResponse.forEach((part) => writer.raw(part));
+    }
     const throttleTimeMs = this.#parts.delayMs(this.lengthBytes);
     const firstOffset = this.#firstOffset, appendMs = this.#appendMs;
     const startOffset = this.#appends!.startOffset(this.#partition);

@@ -17,7 +17,7 @@ function requestOf(
   return encodeRequest(header, { acks: -1, timeoutMs: 1000, topicData, ...fields });
 }
 
-Deno.test("SingleProduceReader.read() finds what the tables find, in all versions", () => {
+Deno.test("SingleProduceReader.read() matches the generic decoder in all versions", () => {
   const reader = new SingleProduceReader();
   for (const version of VERSIONS) {
     for (const name of ["logs", "l".repeat(249), "other", "logs"]) {
@@ -41,7 +41,7 @@ Deno.test("SingleProduceReader.read() finds what the tables find, in all version
   }
 });
 
-Deno.test("SingleProduceReader.read() leaves everything unusual to the tables", () => {
+Deno.test("SingleProduceReader.read() leaves all other requests to the generic decoder", () => {
   const partition = { index: 0, records: RECORDS };
   const topic = { name: "logs", partitionData: [partition] };
   const unusual: Partial<SentRequest<"Produce">>[] = [
@@ -72,11 +72,11 @@ Deno.test("SingleProduceReader.read() leaves everything unusual to the tables", 
   assert.equal(reader.read(other, 0, other.length), false);
 });
 
-Deno.test("SingleProduceReader.read() takes no frame that is cut, longer, or has a wrong byte in front", () => {
+Deno.test("SingleProduceReader.read() doesn't misparse truncated, padded or corrupt frames", () => {
   const reader = new SingleProduceReader();
   for (const version of VERSIONS) {
     const frame = requestOf({}, { version });
-    // What follows a frame in the buffer looks like the rest of it.
+    // The bytes after the frame look like a valid continuation.
     const bytes = concatBytes([frame, frame]);
     for (let end = 0; end < bytes.length; end++) {
       assert.equal(reader.read(bytes, 0, end), end === frame.length, `${end}`);
@@ -99,7 +99,7 @@ Deno.test("SingleProduceReader.read() takes no frame that is cut, longer, or has
   }
 });
 
-Deno.test("writeProduced() writes what the tables write, in all versions", () => {
+Deno.test("writeProduced() matches the generic encoder in all versions", () => {
   for (const version of VERSIONS) {
     for (const topic of ["logs", "l".repeat(126), "l".repeat(127), "l".repeat(249)]) {
       const header = { version, correlationId: -3, topic, index: 70_000 };

@@ -1,9 +1,9 @@
 /**
- * One client connection: reads what has arrived, handles the requests in order, and sends the responses in one write.
+ * Serves one text protocol connection: reads requests, handles them in order, and sends the responses in one write.
  *
- * Adjacent requests from one read are handled together: `PUT`s as one batch per topic, `GET`s of one
- * topic as one consume. The next read waits for all responses. So the order needs no bookkeeping, a slow disk slows
- * down its clients, and a connection needs no more memory than its buffers.
+ * Adjacent requests from one read are batched: `PUT`s become one append per partition, and `GET`s for one topic become
+ * one consume call. The next read waits for all responses. This keeps the order without bookkeeping, applies
+ * backpressure when the disk is slow, and limits a connection's memory to its buffers.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import type { SharedReports } from "../../reports/mod.ts";
 import {
   type BufferBudget,
   type ClientConnection,
-  LongRequest,
+  LargeRequest,
   RetainedBuffer,
   type Session,
   type SessionBudgets,
@@ -35,39 +35,39 @@ import {
 import { errorText } from "./error_text.ts";
 import { logIn } from "./login.ts";
 import type { PutParser } from "./put_parser.ts";
-import { PutShortcut } from "./put_shortcut.ts";
+import { PutFastPath } from "./put_fast_path.ts";
 import { parseTopicSettings } from "./settings_text.ts";
 import { ValueAppends } from "./value_appends.ts";
 
-/** So many bytes of responses are sent at once, even if there are more requests to handle. */
+/** Size at which buffered responses are flushed even if more requests are pending, in bytes. */
 const RESPONSE_BYTES_MAX = 32 * 1024;
-/** Buffer that a connection keeps for its next responses: 10,000 idle connections must be cheap. */
-const KEPT_BYTES = 16 * 1024;
-/** Budget for the responses to many `GET`s at once. */
+/** Maximum size of the response buffer that is reused, in bytes. 10,000 idle connections must be cheap. */
+const REUSED_BUFFER_BYTES_MAX = 16 * 1024;
+/** Memory to reserve for the responses to a large batch of `GET`s, in bytes. */
 const CONSUME_BYTES = READ_BYTES_MAX + RESPONSE_BYTES_MAX;
-/** Estimate for a command that neither appends nor reads records, in milliseconds. */
+/** Estimated CPU time of a command that neither appends nor reads records, in milliseconds. */
 const COMMAND_MS = 0.25;
-/** Up to so many `GET`s at once need no budget. */
+/** Maximum number of `GET`s in a batch that needs no reservation. */
 const SMALL_CONSUME_ENTRIES = 16;
 /**
- * A `PING` that comes first, within so long, begins the connection, milliseconds. A later one tests an idle connection:
- * clients do that after 5 seconds (client/dispatcher.ts).
+ * A `PING` is a handshake if it is the first request and arrives within this time, in milliseconds. A later one is a
+ * health check, which clients send after 5 idle seconds (client/dispatcher.ts).
  */
 const FIRST_PING_MS = 4_000;
 
-/** After a frame that is too long, input is discarded until nothing has come for so long, milliseconds. */
-const DISCARD_SILENCE_MS = 500;
-/** Longest time to discard input, milliseconds. */
+/** After an oversized frame, input is discarded until the client is idle for this time, in milliseconds. */
+const DISCARD_IDLE_MS = 500;
+/** Maximum time to discard input, in milliseconds. */
 const DISCARD_MS_MAX = 30_000;
 
-/** One per connection; `run` ends with the connection. */
+/** Owns the state of one text connection. The client listener calls `run`, which returns when the connection closes. */
 export class ClientSession implements Session {
   readonly #connection: ClientConnection;
   readonly #access: Access;
   readonly #reader: FrameReader;
   readonly #retained: RetainedBuffer;
   readonly #responseBudget: BufferBudget;
-  readonly #longRequest: LongRequest;
+  readonly #largeRequest: LargeRequest;
   readonly #maxFrameBytes: number;
   readonly #clock: Clock;
   readonly #turns: Scheduler;
@@ -76,20 +76,20 @@ export class ClientSession implements Session {
   readonly #topics: TopicNames;
   readonly #writer = new ResponseWriter();
   readonly #values = new ValueAppends();
-  readonly #shortcut: PutShortcut;
+  readonly #fastPath: PutFastPath;
   readonly #number: number;
-  /** The topic of the last `PUT` of this read, and the partition that was chosen for it. */
+  /** The topic of the last `PUT` in the current read, and the partition chosen for it. */
   #lastTopic: string | null = null;
   #lastPartition = "";
   #gets: { topic: string; count: number } | null = null;
   readonly #acceptedMs: number;
   #reads = 0;
-  /** Requests so far, but those of the shortcut. */
+  /** Number of requests received, excluding those that the fast path handled. */
   #frames = 0;
-  /** True between a read and the last of its responses. */
+  /** True from a read until its last response is sent. */
   #isServing = false;
   #isFinishing = false;
-  /** The client began with `PING`: so it understands `unavailable`, and knows other nodes. */
+  /** Whether the client started with `PING`. Such a client handles `unavailable` by switching to another node. */
   #supportsUnavailable = false;
 
   constructor(
@@ -100,7 +100,7 @@ export class ClientSession implements Session {
       budgets: SessionBudgets;
       topics: TopicNames;
       puts: PutParser;
-      /** Differs from connection to connection, so that they use different partitions. */
+      /** A per-connection sequence number, which spreads connections across partitions. */
       number: number;
       clock: Clock;
       acceptedMs: number;
@@ -116,47 +116,47 @@ export class ClientSession implements Session {
     this.#reports = budgets.reports;
     this.#topics = options.topics;
     this.#responseBudget = budgets.responses;
-    this.#longRequest = new LongRequest(budgets, { awaitQuota: options.awaitQuota, connection });
+    this.#largeRequest = new LargeRequest(budgets, { awaitQuota: options.awaitQuota, connection });
     const retained = this.#retained = new RetainedBuffer(budgets.reads);
     const mayRetain = (bytes: number) => retained.mayRetain(bytes);
     this.#reader = new FrameReader({ maxFrameBytes, mayRetain });
     this.#number = options.number;
     this.#maxFrameBytes = maxFrameBytes;
-    this.#shortcut = new PutShortcut({ ...options, connection });
+    this.#fastPath = new PutFastPath({ ...options, connection });
   }
 
-  /** Bytes that this session's buffers hold. */
+  /** Total size of the session's buffers, in bytes. */
   get bufferedBytes(): number {
     return this.#reader.bytes.length + this.#writer.lengthBytes;
   }
 
   get progress(): number {
-    return this.#reads + this.#shortcut.answered;
+    return this.#reads + this.#fastPath.completedReads;
   }
 
   get isMidRequest(): boolean {
     return !this.#isServing && this.#reader.isMidFrame;
   }
 
-  /** Whether the client disconnects by itself when it gets `unavailable`. */
+  /** Whether the client disconnects on its own when it receives `unavailable`. */
   get disconnectsByItself(): boolean {
     return this.#supportsUnavailable;
   }
 
-  /** Called for each request: a node that starts or stops has another broker. */
+  /** Must be called for each request, because the broker is replaced when the node starts or stops. */
   #broker(): Broker {
     return this.#access.broker();
   }
 
-  /** Finishes the present requests, reads nothing more, and closes the connection. */
+  /** Stops reading, completes the in-flight requests, and closes the connection. */
   finish(): void {
     this.#readNoMore();
-    if (!this.#isServing && !this.#shortcut.isServing) this.#connection.close();
+    if (!this.#isServing && !this.#fastPath.isServing) this.#connection.close();
   }
 
   #readNoMore(): void {
     this.#isFinishing = true;
-    this.#shortcut.stop();
+    this.#fastPath.stop();
   }
 
   async run(): Promise<void> {
@@ -166,17 +166,17 @@ export class ClientSession implements Session {
     } finally {
       this.#connection.close();
       this.#retained.release();
-      this.#longRequest.arrived()?.();
+      this.#largeRequest.arrived()?.();
     }
   }
 
   /**
-   * Sends the reason, if possible, and closes the connection. Not while a request is being handled: the client would
-   * take the reason for its response, and a message that is about to be committed for a refused one. ⛔ For the same
-   * reason, nothing that still arrives is handled.
+   * Sends the reason and closes the connection. The reason is omitted while a request is in flight: the client would
+   * mistake it for the response, and assume that a message was rejected although it may still commit. ⛔ For the same
+   * reason, requests that arrive later are not handled.
    */
   end(reason: string): void {
-    const isInFlight = this.#isServing || this.#shortcut.isServing;
+    const isInFlight = this.#isServing || this.#fastPath.isServing;
     if (this.#isFinishing || isInFlight) return this.#connection.close();
     this.#readNoMore();
     const last = new ResponseWriter();
@@ -185,14 +185,17 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Handles everything in a read before the next one, until the stream ends. It waits only where it must: a call of an
-   * async function for each step would be a request's largest cost.
+   * The read loop. Handles all buffered requests before the next read. It awaits only when necessary, because an async
+   * call per step would dominate the cost of a request.
    */
   async #serveReads(): Promise<void> {
     while (!this.#isFinishing) {
-      const room = this.#longRequest.begin(this.#reader.pendingBytes, this.#reader.bufferedBytes);
-      const refusal = room === undefined ? undefined : await room.catch(errorText);
-      if (refusal !== undefined) return await this.#endStream(refusal);
+      const reserving = this.#largeRequest.begin(
+        this.#reader.pendingBytes,
+        this.#reader.bufferedBytes,
+      );
+      const rejection = reserving === undefined ? undefined : await reserving.catch(errorText);
+      if (rejection !== undefined) return await this.#endStream(rejection);
       const count = await this.#read();
       if (count === null || this.#isFinishing) return;
       this.#reads++;
@@ -201,7 +204,7 @@ export class ClientSession implements Session {
       this.#lastTopic = null;
       let status = this.#reader.next();
       const hasFrames = status === "frame";
-      if (hasFrames) this.#longRequest.received();
+      if (hasFrames) this.#largeRequest.received();
       while (status === "frame") {
         const busy = this.#handleFrame();
         if (busy !== undefined) await busy;
@@ -209,8 +212,8 @@ export class ClientSession implements Session {
       }
       const flushed = this.#flushBatches();
       if (flushed !== undefined) await flushed;
-      if (hasFrames) this.#longRequest.arrived()?.();
-      if (status === "impossible") return await this.#endStream(this.#tooLong());
+      if (hasFrames) this.#largeRequest.arrived()?.();
+      if (status === "impossible") return await this.#endStream(this.#tooLargeMessage());
       await this.#send();
       if (this.#turns.isTimeUp) await this.#turns.rest();
       this.#isServing = false;
@@ -219,16 +222,16 @@ export class ClientSession implements Session {
 
   #read(): Promise<number | null> {
     const into = this.#reader.space();
-    return (this.#reader.isMidFrame ? null : this.#shortcut.read(into)) ??
+    return (this.#reader.isMidFrame ? null : this.#fastPath.read(into)) ??
       this.#connection.read(into);
   }
 
-  #tooLong(): string {
-    return `a frame of ${this.#reader.announcedBytes} bytes was announced, the limit is ` +
+  #tooLargeMessage(): string {
+    return `a frame of ${this.#reader.announcedBytes} bytes exceeds the limit of ` +
       `${this.#maxFrameBytes}: closing the connection`;
   }
 
-  /** Answers a frame that isn't read. Nothing after it can be parsed. */
+  /** Rejects a frame without reading it. The remaining input cannot be parsed after that. */
   async #endStream(reason: string): Promise<void> {
     this.#isServing = true;
     this.#writer.error(reason);
@@ -238,21 +241,21 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Reads and discards what the client still sends. If the connection were closed in the middle, the client could lose
-   * the response, too.
+   * Reads and discards the remaining input. Closing with unread input resets the connection, and the client could lose
+   * the error response.
    */
   async #discardInput(): Promise<void> {
-    const scrap = this.#reader.bytes;
+    const scratch = this.#reader.bytes;
     const endMs = this.#clock.nowMs() + DISCARD_MS_MAX;
     for (let count: number | null = 0; count !== null && this.#clock.nowMs() < endMs;) {
-      const timer = this.#clock.after(DISCARD_SILENCE_MS, () => this.#connection.close());
-      count = await this.#connection.read(scrap).finally(() => timer.cancel());
+      const timer = this.#clock.after(DISCARD_IDLE_MS, () => this.#connection.close());
+      count = await this.#connection.read(scratch).finally(() => timer.cancel());
     }
   }
 
   /**
-   * Adds the request to the present batch, or flushes that and handles the request. Returns nothing if there is nothing
-   * to wait for: a promise per message would be its largest cost.
+   * Adds the request to the current batch, or flushes the batch and handles the request. Returns `undefined` if there is
+   * nothing to wait for, because a promise would dominate the cost per message.
    */
   #handleFrame(): Promise<void> | undefined {
     const { bytes, start, end } = this.#reader;
@@ -281,13 +284,13 @@ export class ClientSession implements Session {
     return undefined;
   }
 
-  /** Apart, since a function that makes another one saves its arguments for that at each call. */
+  /** A separate method, because a closure in `#addToBatch` would allocate a context on every call. */
   async #addToNextBatch(topic: string): Promise<void> {
-    await this.#flushAndPause();
+    await this.#flushAndYield();
     await this.#addToBatch(topic);
   }
 
-  /** The partition for messages without a key. */
+  /** Returns the partition for messages without a key. */
   #partitionFor(topic: string): string {
     if (this.#lastTopic !== topic) {
       this.#lastPartition = this.#broker().partitions.forConnection(topic, this.#number);
@@ -304,17 +307,17 @@ export class ClientSession implements Session {
     if (flushed !== undefined) await flushed;
     if (kind === "GET") this.#gets = { topic, count: 1 };
     else {
-      // Hundreds of connections may have sent one in this turn.
+      // Hundreds of connections may have sent a command in this event loop turn.
       const turn = this.#turns.admit("command", COMMAND_MS);
       if (turn !== undefined) await turn;
       await this.#respond(kind, topic);
       this.#turns.finish("command", COMMAND_MS);
     }
-    // A short response isn't kept for a turn: others may have much to do.
+    // Don't yield before sending a small final response, because other clients may keep the node busy.
     if (this.#reader.bufferedBytes === 0) return;
-    // ⛔ L3: the requests behind a login were read before their user was known.
+    // ⛔ L3: throttle here, because the requests pipelined after `AUTH` were read before the user was known.
     if (kind === "AUTH") await this.#send().then(() => this.#connection.awaitQuota());
-    await this.#pause();
+    await this.#maybeYield();
   }
 
   async #respond(
@@ -339,15 +342,15 @@ export class ClientSession implements Session {
         case "METRICS":
           return await this.#report(await broker.raftReport());
         case "PING":
-          // Only a first request counts: clients that know one node also send `PING`, after idle times.
+          // Only a first request is a handshake. Clients with a single address also send `PING` after being idle.
           if (
-            this.#frames === 1 && this.#shortcut.answered === 0 &&
+            this.#frames === 1 && this.#fastPath.completedReads === 0 &&
             this.#clock.nowMs() - this.#acceptedMs < FIRST_PING_MS
           ) {
             this.#supportsUnavailable = true;
           }
           return this.#writer.ok();
-        case "AUTH": // after the first one, or where clients needn't log in
+        case "AUTH": // reauthentication, or authentication is optional
           await this.#access.logInWith(this.#payload());
           return this.#writer.ok();
         default:
@@ -358,31 +361,31 @@ export class ClientSession implements Session {
     }
   }
 
-  /** Simultaneous requests share a report, and its JSON is made once. */
+  /** Writes a status report. Concurrent requests share one report, which is serialized once. */
   async #report(report: NodeMetrics | TopicState): Promise<void> {
     this.#writer.json(await this.#reports.ask(report, () => JSON.stringify(report)));
   }
 
   /**
-   * Call between two requests. Others get their turn: requests that need neither disk nor other nodes never wait by
-   * themselves.
+   * Flushes large responses and yields to the event loop if the time slice is used up. Call it between requests, because
+   * requests that need no I/O never yield on their own.
    */
-  async #pause(): Promise<void> {
+  async #maybeYield(): Promise<void> {
     const limited = this.#limitResponses();
     if (limited !== undefined) await limited;
     if (!this.#turns.isTimeUp) return;
     const isShort = this.#reader.bufferedBytes === 0 &&
-      this.#writer.lengthBytes <= KEPT_BYTES;
+      this.#writer.lengthBytes <= REUSED_BUFFER_BYTES_MAX;
     await this.#turns.next(isShort ? "short" : "request");
   }
 
-  /** Resolves when the client has received all responses. */
+  /** Resolves when all buffered responses are written. */
   async #send(): Promise<void> {
     if (this.#writer.lengthBytes > 0) await this.#connection.write(this.#writer.bytes);
-    this.#writer.clear(KEPT_BYTES);
+    this.#writer.clear(REUSED_BUFFER_BYTES_MAX);
   }
 
-  /** Sends responses when there are many. */
+  /** Flushes the responses if they exceed `RESPONSE_BYTES_MAX`. */
   #limitResponses(): Promise<void> | undefined {
     return this.#writer.lengthBytes > RESPONSE_BYTES_MAX ? this.#send() : undefined;
   }
@@ -392,7 +395,7 @@ export class ClientSession implements Session {
     return this.#reader.bytes.subarray(payloadStart, payloadEnd);
   }
 
-  /** Handles what was collected, which is of one kind. Returns nothing if there is nothing. */
+  /** Handles the current batch of either `PUT`s or `GET`s. Returns `undefined` if it is empty. */
   #flushBatches(): Promise<void> | undefined {
     if (!this.#values.isEmpty) return this.#values.finish(this.#broker(), this.#writer);
     if (this.#gets === null) return undefined;
@@ -401,19 +404,19 @@ export class ClientSession implements Session {
     return this.#handleGets(topic, count);
   }
 
-  async #flushAndPause(): Promise<void> {
+  async #flushAndYield(): Promise<void> {
     await this.#flushBatches();
-    await this.#pause();
+    await this.#maybeYield();
   }
 
   async #handleGets(topic: string, count: number): Promise<void> {
     const budget = this.#responseBudget;
     const isGranted = count > SMALL_CONSUME_ENTRIES && budget.take(CONSUME_BYTES);
-    const mostAtOnce = isGranted ? count : SMALL_CONSUME_ENTRIES;
+    const countMax = isGranted ? count : SMALL_CONSUME_ENTRIES;
     try {
       for (let left = count; left > 0;) {
-        left -= await this.#consume(topic, { count: Math.min(left, mostAtOnce), left });
-        await this.#pause();
+        left -= await this.#consume(topic, { count: Math.min(left, countMax), left });
+        await this.#maybeYield();
       }
       if (isGranted) await this.#send();
     } finally {
@@ -422,20 +425,20 @@ export class ClientSession implements Session {
   }
 
   /**
-   * Responds to at most `count` of the `left` remaining `GET`s, or to all of them if the topic has no more entries.
-   * Returns how many.
+   * Responds to at most `count` of the `left` remaining `GET`s, or to all of them if the topic has no more messages.
+   * Returns the number of responses.
    */
   async #consume(
     topic: string,
     { count, left }: { count: number; left: number },
   ): Promise<number> {
     try {
-      const taken = await this.#broker().consume(topic, count);
+      const consumed = await this.#broker().consume(topic, count);
       const writer = this.#writer;
-      const entries = new RecordReader(taken.bytes);
+      const entries = new RecordReader(consumed.bytes);
       while (entries.next()) writer.okPayload(entries.bytes, entries.start, entries.end);
-      if (!taken.isExhausted) return taken.count;
-      for (let empty = left - taken.count; empty > 0; empty--) writer.empty();
+      if (!consumed.isExhausted) return consumed.count;
+      for (let empty = left - consumed.count; empty > 0; empty--) writer.empty();
     } catch (error) {
       const writer = this.#writer;
       for (let failed = left; failed > 0; failed--) writer.error(errorText(error));

@@ -10,15 +10,15 @@ import { MemoryPool, UnknownTopicError } from "../../common/mod.ts";
 import type { ConsumedEntries } from "../../replication/mod.ts";
 import { BufferBudget, ClientConnection, IDLE_SESSION_BYTES_MAX } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
-import { FakeConnection, sessionOptions, StillClock } from "../../../tests/helpers/text/mod.ts";
+import { FakeConnection, FrozenClock, sessionOptions } from "../../../tests/helpers/text/mod.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const bytesOf = (content: string) => new TextEncoder().encode(content);
 
-/** Keeps topics in memory, and records every call with its data. */
+/** A fake broker that stores topics in memory and records every call with its data. */
 class FakeBroker implements Partial<Broker> {
   readonly topics_: Map<string, string[]> = new Map([["a", []], ["b", []]]);
-  readonly clock = new StillClock();
+  readonly clock = new FrozenClock();
   readonly calls: string[] = [];
   isFull = false;
 
@@ -89,7 +89,7 @@ async function serve(
   return { connection, broker, session, ended };
 }
 
-Deno.test("ClientSession handles adjacent requests together, and responds in one write", async () => {
+Deno.test("ClientSession batches adjacent requests and responds in one write", async () => {
   const { connection, broker } = await serve((connection) =>
     connection.requests("PUT a 1", "PUT a 2", "PUT b 3", "PUT a 4", "GET a", "GET a", "GET b")
   );
@@ -103,7 +103,7 @@ Deno.test("ClientSession handles adjacent requests together, and responds in one
   assert.equal(connection.writes, 1);
 });
 
-Deno.test("ClientSession responds in the order of the requests, also after errors", async () => {
+Deno.test("ClientSession responds in request order, even after errors", async () => {
   const { connection } = await serve((connection) =>
     connection.requests(
       "PUT a x",
@@ -126,7 +126,7 @@ Deno.test("ClientSession responds in the order of the requests, also after error
   ]);
 });
 
-Deno.test("ClientSession doesn't change payloads, and passes on settings", async () => {
+Deno.test("ClientSession passes payloads and settings through unchanged", async () => {
   const { connection, broker } = await serve((connection) =>
     connection.requests("REGISTER c rf=2  ", "PUT c  two spaces ", "PUT c ")
   );
@@ -137,12 +137,15 @@ Deno.test("ClientSession doesn't change payloads, and passes on settings", async
   assert.deepEqual(connection.responses, ["OK", "OK", "OK"]);
 });
 
-Deno.test("ClientSession sends one error after an impossible length, and closes", async () => {
+Deno.test("ClientSession sends one error after an invalid length and closes the connection", async () => {
   const { broker, connection, ended } = await serve((connection) =>
     connection.send(Uint8Array.of(0xff, 0xff, 0xff, 0x7f, 1, 2, 3))
   );
   await broker.clock.settle(ended);
-  assert.match(connection.responses[0]!, /ERR a frame of 2147483647 bytes .* limit is 1000/);
+  assert.match(
+    connection.responses[0]!,
+    /ERR a frame of 2147483647 bytes exceeds the limit of 1000/,
+  );
   assert.equal(connection.responses.length, 1);
   assert.ok(connection.isClosed);
 });
@@ -160,27 +163,27 @@ Deno.test("ClientSession.isMidRequest is true while a frame is incomplete", asyn
   assert.equal(session.isMidRequest, false);
 });
 
-Deno.test("ClientSession gives the room of a long request back although a short one has begun", async () => {
-  const clock = new StillClock();
-  const longRequests = new MemoryPool(2e6, clock);
+Deno.test("ClientSession releases a large request's reservation even if a small one has started", async () => {
+  const clock = new FrozenClock();
+  const largeRequests = new MemoryPool(2e6, clock);
   const connection = new FakeConnection();
-  const options = { broker: new FakeBroker(), longRequests, maxFrameBytes: 2e6 };
+  const options = { broker: new FakeBroker(), largeRequests, maxFrameBytes: 2e6 };
   const session = new ClientSession(
     new ClientConnection(connection),
     sessionOptions(clock, options),
   );
   const ended = session.run();
-  // A client that appends all the time is always in the middle of a frame.
+  // A client that produces continuously is always in the middle of a frame.
   const requests = new RequestWriter();
   requests.addPut("a", new Uint8Array(1.5e6));
   connection.send(concatBytes([requests.bytes, Uint8Array.of(7, 0, 0, 0)]));
   while (connection.responses.length === 0) await settle();
-  assert.equal(longRequests.usedBytes, 0);
+  assert.equal(largeRequests.usedBytes, 0);
   connection.endOfStream();
   await ended;
 });
 
-Deno.test("ClientSession.finish() responds to what was read, then closes", async () => {
+Deno.test("ClientSession.finish() responds to the requests that were already read, then closes", async () => {
   const { connection, session, ended } = await serve((connection) =>
     connection.requests("PUT a 1")
   );
@@ -194,18 +197,18 @@ const settle = async () => {
   for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
 };
 
-Deno.test("ClientSession responds ERR to all that was not committed", async () => {
+Deno.test("ClientSession responds with ERR to every uncommitted PUT", async () => {
   const broker = new FakeBroker();
   broker.isFull = true;
   const { connection } = await serve(
     (connection) => connection.requests("PUT a 1", "PUT a 2"),
     broker,
   );
-  const refused = "ERR disk full: the disk is full";
-  assert.deepEqual(connection.responses, [refused, refused]);
+  const rejected = "ERR disk full: the disk is full";
+  assert.deepEqual(connection.responses, [rejected, rejected]);
 });
 
-Deno.test("ClientSession.end() sends no reason while a request is being handled", async () => {
+Deno.test("ClientSession.end() sends no reason while a request is in flight", async () => {
   const broker = new FakeBroker();
   broker.put = () => new Promise(() => {});
   const busy = await serve((connection) => connection.requests("PUT a 1"), broker);
@@ -227,7 +230,7 @@ Deno.test("ClientSession.isMidRequest is false while requests wait for the node"
   assert.equal(session.isMidRequest, false);
 });
 
-Deno.test("ClientSession releases the budget of messages that come after the connection is closed", async () => {
+Deno.test("ClientSession releases the budget of messages that are read after the connection closed", async () => {
   const broker = new FakeBroker(), consume = broker.consume.bind(broker);
   const responses = new BufferBudget(2 ** 26), arrived = Promise.withResolvers<void>();
   broker.topics_.set("a", Array.from({ length: 200 }, () => "x".repeat(1000)));
@@ -245,7 +248,7 @@ Deno.test("ClientSession releases the budget of messages that come after the con
   assert.ok(responses.take(2 ** 26));
 });
 
-Deno.test("ClientSession consumes few messages at once for many GETs while the budget is used up", async () => {
+Deno.test("ClientSession serves many GETs in small batches while the response budget is exhausted", async () => {
   const broker = new FakeBroker();
   broker.topics_.set("a", Array.from({ length: 50 }, (_, i) => `${i}`));
   const gets = Array.from({ length: 60 }, () => "GET a");
@@ -261,13 +264,13 @@ Deno.test("ClientSession consumes few messages at once for many GETs while the b
   ]);
 });
 
-/** An idle session with its budget, after a message of that length. */
+/** Returns an idle session and its budget, after it has handled a message of the given length. */
 async function idle(budgetBytes: number, messageBytes: number) {
   const connection = new FakeConnection();
   const reads = new BufferBudget(budgetBytes);
   const session = new ClientSession(
     new ClientConnection(connection),
-    sessionOptions(new StillClock(), {
+    sessionOptions(new FrozenClock(), {
       broker: unavailableBroker("it starts"),
       maxFrameBytes: 1_000_000,
       reads,
@@ -280,7 +283,7 @@ async function idle(budgetBytes: number, messageBytes: number) {
   return { connection, session, reads, ended };
 }
 
-Deno.test("An idle ClientSession keeps small buffers if the budget is used up", async () => {
+Deno.test("An idle ClientSession retains only small buffers if the budget is exhausted", async () => {
   for (const messageBytes of [1, 9_000, 60_000, 200_000]) {
     const { connection, session, ended } = await idle(0, messageBytes);
     assert.ok(session.bufferedBytes <= IDLE_SESSION_BYTES_MAX, `${session.bufferedBytes} bytes`);
@@ -289,7 +292,7 @@ Deno.test("An idle ClientSession keeps small buffers if the budget is used up", 
   }
 });
 
-Deno.test("ClientSession releases the budget of its buffers when it ends", async () => {
+Deno.test("ClientSession releases the budget of its buffers when it closes", async () => {
   const { connection, session, reads, ended } = await idle(1_000_000, 200_000);
   assert.ok(session.bufferedBytes > 200_000, `${session.bufferedBytes} bytes`);
   assert.equal(reads.take(1_000_000), false);
@@ -298,14 +301,14 @@ Deno.test("ClientSession releases the budget of its buffers when it ends", async
   assert.equal(reads.take(1_000_000), true);
 });
 
-Deno.test("ClientSession lets other work have its turn between many requests", async () => {
+Deno.test("ClientSession yields to the event loop between many requests", async () => {
   const requests = 10_000;
   for (const request of ["nonsense", "METRICS", "GET a", "PUT a x"]) {
     const connection = new FakeConnection();
     const broker = unavailableBroker("it responses without waiting for anything");
-    // Each look at the clock takes a whole turn.
+    // Each clock read uses up a full time slice.
     let nowMs = 0;
-    const clock = Object.assign(new StillClock(), { nowMs: () => nowMs += TURN_MS });
+    const clock = Object.assign(new FrozenClock(), { nowMs: () => nowMs += TURN_MS });
     const session = new ClientSession(
       new ClientConnection(connection),
       sessionOptions(clock, { broker }),
@@ -314,14 +317,14 @@ Deno.test("ClientSession lets other work have its turn between many requests", a
     connection.requests(...Array.from({ length: requests }, () => request));
     connection.endOfStream();
     await new Promise((resolve) => setImmediate(resolve));
-    const answered = connection.responses.length;
-    assert.ok(answered < requests, `${request}: no other work had its turn`);
+    const completedReads = connection.responses.length;
+    assert.ok(completedReads < requests, `${request}: no other work had its turn`);
     await ended;
     assert.equal(connection.responses.length, requests);
   }
 });
 
-Deno.test("ClientSession discards input after an impossible length, so that the client can read the error", async () => {
+Deno.test("ClientSession discards input after an invalid length, so that the client can read the error", async () => {
   const clock = new SimClock();
   const connection = new FakeConnection();
   const broker = unavailableBroker("not needed");
@@ -336,12 +339,12 @@ Deno.test("ClientSession discards input after an impossible length, so that the 
     await clock.runFor(100);
     assert.ok(connection.isRead && !connection.isClosed);
   }
-  await clock.settle(ended); // nothing more arrives
+  await clock.settle(ended); // no more input arrives
   assert.equal(connection.responses.length, 1);
   assert.ok(connection.isClosed);
 });
 
-Deno.test("ClientSession knows a client that can change nodes, also if its first PING comes in pieces", async () => {
+Deno.test("ClientSession recognizes the PING handshake even if it arrives in fragments", async () => {
   const frame = Uint8Array.of(4, 0, 0, 0, ...bytesOf("PING"));
   const { session } = await serve((connection) => {
     connection.send(frame.subarray(0, 6));

@@ -1,12 +1,12 @@
 /**
- * The text of an `ERR` response.
+ * Formats errors as `ERR` responses.
  *
  * @module
  */
 
 import { rethrowBug, wireMessage } from "../../common/mod.ts";
 
-/** Returns the text after `ERR `. @throws the error itself if it is a bug: that ends the connection, and is logged. */
+/** Returns the message that follows `ERR `. Rethrows a bug, which closes the connection and is logged. */
 export function errorText(error: unknown): string {
   rethrowBug(error);
   return wireMessage(error);

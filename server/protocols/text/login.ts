@@ -1,5 +1,5 @@
 /**
- * Reads the login of a new text client, before its session serves anything.
+ * Authenticates a new text protocol client before its session serves any request.
  *
  * @module
  */
@@ -10,17 +10,17 @@ import type { Access } from "../../auth/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 
-/** Length of the length field of a frame. */
+/** Size of a frame's length prefix, in bytes. */
 const HEAD_BYTES = 4;
-/** Longest frame that can be an `AUTH`. A longer one is refused after its length field. */
+/** Maximum size of an `AUTH` frame, in bytes. A larger frame is rejected based on its length prefix. */
 const AUTH_FRAME_BYTES_MAX = 2 * MAX_PASSWORD_BYTES;
-/** These texts are in spec/PROTOCOL.md. */
-const NEEDED = "password required: send AUTH <password> first";
-const WRONG = "wrong password, or no such user: closing the connection";
+/** These error messages are part of the text protocol. Clients match on them. */
+const LOGIN_REQUIRED = "password required: send AUTH <password> first";
+const LOGIN_FAILED = "invalid username or password: closing the connection";
 
 /**
- * Reads requests until the password. Every other one is refused with a response of its own, and takes no memory, however
- * long it is. Returns false if the client left, or gave a wrong password.
+ * Reads requests until `AUTH`. Each other request gets an error response and uses no memory, regardless of its size.
+ * Returns false if the client disconnects or authentication fails.
  */
 export async function logIn(connection: ClientConnection, access: Access): Promise<boolean> {
   const requests = new UnauthenticatedRequests();
@@ -31,18 +31,18 @@ export async function logIn(connection: ClientConnection, access: Access): Promi
     requests.filled(count);
     while (requests.next()) {
       if (requests.password === null) {
-        responses.error(NEEDED);
+        responses.error(LOGIN_REQUIRED);
         continue;
       }
-      const refusal = await rejectionOf(access, requests.password);
-      const isRight = refusal === null;
-      if (isRight) responses.ok();
-      else responses.error(refusal);
+      const rejection = await rejectionOf(access, requests.password);
+      const isValid = rejection === null;
+      if (isValid) responses.ok();
+      else responses.error(rejection);
       await connection.write(responses.bytes);
-      if (!isRight) return false;
+      if (!isValid) return false;
       const rest = requests.rest();
       connection.unread(rest);
-      // ⛔ L3: these requests were read before their user was known.
+      // ⛔ L3: throttle here, because these requests were read before the user was known.
       if (rest.length > 0) await connection.awaitQuota();
       return true;
     }
@@ -51,27 +51,27 @@ export async function logIn(connection: ClientConnection, access: Access): Promi
   }
 }
 
-/** Logs the client in; if that fails, returns what it is told. */
+/** Authenticates the client. Returns the error message on failure, or `null` on success. */
 async function rejectionOf(access: Access, secret: Uint8Array): Promise<string | null> {
   try {
     await access.logInWith(secret);
     return null;
   } catch (error) {
-    return error instanceof UnauthenticatedError ? WRONG : errorText(error);
+    return error instanceof UnauthenticatedError ? LOGIN_FAILED : errorText(error);
   }
 }
 
-/** Splits the input of an unknown client into requests. Only an `AUTH` is buffered until it is complete. */
+/** Splits an unauthenticated client's input into requests. Frames that are too large for `AUTH` are not buffered. */
 class UnauthenticatedRequests {
-  /** The password in the present request, if that is an `AUTH`. */
+  /** The password of the current request, or `null` if it isn't `AUTH`. */
   password: Uint8Array | null = null;
   readonly #bytes = new Uint8Array(HEAD_BYTES + AUTH_FRAME_BYTES_MAX);
   readonly #request = new Request();
   #filled = 0;
-  /** Where the next request begins. This may be after the buffered bytes, while a long request is skipped. */
+  /** Position of the next request. It may be beyond the buffered bytes while a large request is being skipped. */
   #at = 0;
 
-  /** Free space for the next read, at least one byte. */
+  /** Returns the free space for the next read, at least one byte. */
   space(): Uint8Array {
     const passed = Math.min(this.#at, this.#filled);
     this.#bytes.copyWithin(0, passed, this.#filled);
@@ -84,22 +84,22 @@ class UnauthenticatedRequests {
     this.#filled += count;
   }
 
-  /** Moves to the next request; false if more bytes are needed. */
+  /** Advances to the next request. Returns false if more bytes are needed. */
   next(): boolean {
     const start = this.#at + HEAD_BYTES;
     if (start > this.#filled) return false;
     const length = new DataView(this.#bytes.buffer).getUint32(this.#at, true);
     const end = start + length;
-    const isLong = length > AUTH_FRAME_BYTES_MAX;
-    if (!isLong && end > this.#filled) return false;
-    const isPassword = !isLong && parseRequest(this.#bytes, start, end, this.#request) === "AUTH";
+    const isLarge = length > AUTH_FRAME_BYTES_MAX;
+    if (!isLarge && end > this.#filled) return false;
+    const isPassword = !isLarge && parseRequest(this.#bytes, start, end, this.#request) === "AUTH";
     const { payloadStart, payloadEnd } = this.#request;
     this.password = isPassword ? this.#bytes.subarray(payloadStart, payloadEnd) : null;
     this.#at = end;
     return true;
   }
 
-  /** Returns what has arrived after the present request. */
+  /** Returns the buffered bytes that follow the current request. */
   rest(): Uint8Array {
     return this.#bytes.slice(this.#at, this.#filled);
   }

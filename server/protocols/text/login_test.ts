@@ -19,8 +19,8 @@ interface Stranger {
   connection: ClientConnection;
   access: Access;
   clock: SimClock;
-  wrong: LoginThrottle;
-  /** Whether the listener was told that the client has given the password. */
+  loginThrottle: LoginThrottle;
+  /** Whether the listener was notified that the client authenticated. */
   isLoggedIn: boolean;
 }
 
@@ -28,15 +28,19 @@ function stranger(): Stranger {
   const clock = new SimClock();
   const client = new FakeConnection();
   const passwords = new Passwords(["sesame"]);
-  const wrong = new LoginThrottle({ clock, logger: silentLogger, random: new SeededRandom(1) });
-  const state = { client, clock, wrong, isLoggedIn: false };
+  const loginThrottle = new LoginThrottle({
+    clock,
+    logger: silentLogger,
+    random: new SeededRandom(1),
+  });
+  const state = { client, clock, loginThrottle, isLoggedIn: false };
   const control = new AccessControl({
     broker: () => unavailableBroker("not needed"),
     users: () => new UserTable(),
     areUsersKnown: () => true,
     mayHaveUsers: () => false,
     passwords,
-    wrong,
+    loginThrottle,
     random: new RealRandom(),
   });
   const access = control.open(client, () => void (state.isLoggedIn = true));
@@ -51,7 +55,7 @@ function framesOf(...contents: (string | Uint8Array)[]): Uint8Array {
   return writer.bytes.slice();
 }
 
-/** Returns everything that is there after the login. */
+/** Returns all input that remains after the login. */
 async function readAll({ access, connection }: Stranger): Promise<Uint8Array> {
   const all: number[] = [];
   const space = new Uint8Array(50);
@@ -63,7 +67,7 @@ async function readAll({ access, connection }: Stranger): Promise<Uint8Array> {
   }
 }
 
-Deno.test("logIn() leaves everything after the password, however it is split", async () => {
+Deno.test("logIn() preserves the input after AUTH, regardless of how it is split", async () => {
   const behind = framesOf("PUT logs hello", new Uint8Array(2000).fill(7), "GET logs");
   const sent = new Uint8Array([...framesOf("AUTH sesame"), ...behind]);
   for (const cutBytes of [1, 7, 15, 16, 100, sent.length]) {
@@ -76,7 +80,7 @@ Deno.test("logIn() leaves everything after the password, however it is split", a
   }
 });
 
-Deno.test("logIn() responds to each request before the password with an error, at any length", async () => {
+Deno.test("logIn() responds with an error to each request before AUTH, regardless of its size", async () => {
   const node = stranger();
   const { client } = node;
   const long = new Uint8Array(LONG_BYTES).fill(0x41);
@@ -88,19 +92,19 @@ Deno.test("logIn() responds to each request before the password with an error, a
   assert.deepEqual(client.responses, [...Array.from({ length: 6 }, () => NEEDED), "OK"]);
 });
 
-Deno.test("logIn() returns false after a wrong password", async () => {
+Deno.test("logIn() returns false after an invalid password", async () => {
   for (const text of ["open", "sesame ", "sesamE", "x".repeat(300)]) {
-    const { access, client, connection, wrong } = stranger();
+    const { access, client, connection, loginThrottle } = stranger();
     client.requests(`AUTH ${text}`, "AUTH sesame", "GET logs");
     assert.equal(await logIn(connection, access), false);
-    assert.equal(wrong.count, 1);
+    assert.equal(loginThrottle.count, 1);
     assert.deepEqual(client.responses, [
-      "ERR wrong password, or no such user: closing the connection",
+      "ERR invalid username or password: closing the connection",
     ]);
   }
 });
 
-Deno.test("logIn() tells the listener when the client has given the password, not before", async () => {
+Deno.test("logIn() notifies the listener only after the client has authenticated", async () => {
   const right = stranger();
   right.client.requests("METRICS");
   const reading = logIn(right.connection, right.access);
@@ -111,10 +115,10 @@ Deno.test("logIn() tells the listener when the client has given the password, no
   assert.ok(right.isLoggedIn);
 });
 
-Deno.test("logIn() delays a host after wrong passwords, before it checks the next one", async () => {
+Deno.test("logIn() throttles a host after failed logins, before it checks the next password", async () => {
   const node = stranger();
-  const { client, clock, wrong } = node;
-  for (let guess = 0; guess < 20; guess++) wrong.recordFailure(client);
+  const { client, clock, loginThrottle } = node;
+  for (let guess = 0; guess < 20; guess++) loginThrottle.recordFailure(client);
   client.requests("AUTH sesame", "GET logs");
   client.endOfStream();
   const reading = readAll(node);

@@ -1,6 +1,6 @@
 /**
- * The text protocol on the node's side: requests, their batches, and the order of responses. Uses the wire codec of
- * `client/` and the broker.
+ * The server side of the text protocol: it parses and batches requests, and responds in order. Uses `broker/` and the
+ * wire codec in `client/`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Makes the sessions of text clients.
+ * The session factory for the text protocol.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import { IDLE_SESSION_BYTES_MAX, type OpenSession } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { PutParser } from "./put_parser.ts";
 
-assert(IDLE_BUFFER_BYTES <= IDLE_SESSION_BYTES_MAX, "an idle session holds a read buffer");
+assert(IDLE_BUFFER_BYTES <= IDLE_SESSION_BYTES_MAX, "the read buffer fits the idle session limit");
 
-/** What the sessions need. */
+/** Configuration of text protocol sessions. */
 export interface TextParts {
   maxFrameBytes: number;
 }
 
-/** Returns the function that makes a session for each client. */
+/** Returns a factory for text protocol sessions. */
 export function openText(parts: TextParts): OpenSession {
   const topics = new TopicNames();
   const puts = new PutParser({ ...parts, topics });

@@ -1,5 +1,5 @@
 /**
- * Finds the `PUT`s in what a client has sent, if that is all it has sent.
+ * Parses reads that contain only `PUT` requests, for the fast path.
  *
  * @module
  */
@@ -12,24 +12,24 @@ import {
   type TopicNames,
 } from "../../../client/wire/mod.ts";
 
-/** More `PUT`s at once go the usual way. */
+/** Maximum number of `PUT`s per read on the fast path. */
 export const PUTS_MAX = 1024;
 
-/** One for all sessions of a node: what it has found is used at once. */
+/** Shared by all sessions of a node, so the caller must use a result before it yields. */
 export class PutParser {
-  /** The topic or partition that all of them name. */
+  /** The topic or partition of the `PUT`s that were parsed last. */
   topic = "";
   readonly #maxFrameBytes: number;
   readonly #topics: TopicNames;
   readonly #request = new Request();
 
-  /** @param options.maxFrameBytes A longer request isn't parsed here. */
+  /** @param options.maxFrameBytes Maximum request size. Larger requests are left to the general path. */
   constructor(options: { maxFrameBytes: number; topics: TopicNames }) {
     this.#maxFrameBytes = options.maxFrameBytes;
     this.#topics = options.topics;
   }
 
-  /** Returns views of their values. `null`: `bytes[0, end)` has anything else than whole `PUT`s to one topic. */
+  /** Returns views of the values, or `null` unless `bytes[0, end)` contains only complete `PUT`s for one topic. */
   parse(bytes: Uint8Array, end: number): Uint8Array[] | null {
     const request = this.#request;
     const values: Uint8Array[] = [];

@@ -1,8 +1,8 @@
 /**
- * The arguments of `REGISTER <topic> partitions=12 retention.ms=86400000`.
+ * Parses the settings in `REGISTER <topic> partitions=12 retention.ms=86400000`.
  *
- * The text protocol also keeps its own spelling, and this is the only place that knows it: `rf` is `replication.factor`,
- * `_` stands for `.`, and in that spelling a retention of 0 means no limit.
+ * The text protocol also accepts aliases, which only this file handles: `rf` is `replication.factor`, and `_` may replace
+ * `.`. With the underscore spelling, a retention of 0 means unlimited.
  *
  * @module
  */
@@ -17,21 +17,21 @@ import {
 } from "../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../metadata/mod.ts";
 
-/** Parses settings that are separated by spaces; "" for none. @throws {InvalidSettingError} */
+/** Parses space-separated settings. The string may be empty. @throws {InvalidSettingError} */
 export function parseTopicSettings(text: string): NewTopic {
   let partitions: number | null = null;
-  const given: [string, string][] = [];
-  for (const word of text.split(" ").filter((word) => word !== "")) {
-    const [, name, value = ""] = /^([a-z\d_.]+)=(.*)$/.exec(word) ?? [];
+  const entries: [string, string][] = [];
+  for (const token of text.split(" ").filter((token) => token !== "")) {
+    const [, name, value = ""] = /^([a-z\d_.]+)=(.*)$/.exec(token) ?? [];
     if (name === undefined) {
-      throw new InvalidSettingError(`"${word}" is no setting: send NAME=VALUE`);
+      throw new InvalidSettingError(`invalid setting "${token}": expected NAME=VALUE`);
     }
     if (name === "partitions") {
       partitions = Number(parseValue(integer(1, PARTITIONS_MAX), { name, value }));
     } else {
       const setting = name === "rf" ? "replication.factor" : name.replaceAll("_", ".");
-      given.push([setting, name.startsWith("retention_") && value === "0" ? "-1" : value]);
+      entries.push([setting, name.startsWith("retention_") && value === "0" ? "-1" : value]);
     }
   }
-  return { partitions, settings: parseSettings(TOPIC_SETTINGS, given) };
+  return { partitions, settings: parseSettings(TOPIC_SETTINGS, entries) };
 }

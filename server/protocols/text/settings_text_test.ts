@@ -14,7 +14,7 @@ Deno.test("parseTopicSettings() accepts all settings in any order, and none", ()
   });
 });
 
-Deno.test("parseTopicSettings() names the wrong setting", () => {
+Deno.test("parseTopicSettings() names the invalid setting", () => {
   for (
     const text of [
       "retention_ms=",
@@ -46,14 +46,14 @@ Deno.test("parseTopicSettings() names the wrong setting", () => {
   }
 });
 
-Deno.test("parseTopicSettings() parses retention limits; 0 removes one", () => {
+Deno.test("parseTopicSettings() parses retention limits, where 0 means unlimited", () => {
   const { settings } = parseTopicSettings("retention_bytes=1000 retention_ms=0 rf=1");
   assert.deepEqual(settings, {
     "retention.bytes": "1000",
     "retention.ms": null,
     "replication.factor": "1",
   });
-  // By Kafka's name it has Kafka's meaning.
+  // With Kafka's spelling, the value has Kafka's meaning.
   assert.deepEqual(parseTopicSettings("retention.ms=0").settings, { "retention.ms": "1" });
   assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": null });
 });

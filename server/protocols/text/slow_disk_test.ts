@@ -7,9 +7,9 @@ import { startNode } from "../../mod.ts";
 
 const CLIENTS = 30;
 const PAYLOAD_BYTES = 8000;
-/** Requests that a client sends at once. */
+/** Number of requests that a client sends in one write. */
 const REQUESTS_PER_WRITE = 16;
-/** Bytes that may wait for the disk in the node's store. */
+/** Maximum size of pending writes in the node's log store, in bytes. */
 const PENDING_BYTES_MAX = 256 * 1024;
 const SIMULATED_MS = 60_000;
 
@@ -49,7 +49,7 @@ class Producer {
   }
 }
 
-Deno.test("A slow disk slows down clients and doesn't fill the node's memory", async () => {
+Deno.test("A slow disk applies backpressure to clients instead of filling the node's memory", async () => {
   const clock = new SimClock();
   const random = new SeededRandom("slow disk");
   const network = new SimNetwork(clock, random);
@@ -91,7 +91,7 @@ Deno.test("A slow disk slows down clients and doesn't fill the node's memory", a
   await run(control.read(new Uint8Array(100)));
   const producers: Producer[] = [];
   for (let i = 0; i < CLIENTS; i++) producers.push(new Producer(await connect()));
-  // What clients have sent without a response yet: in pipes, in read buffers, in the store.
+  // Bytes that clients have sent without a response yet, in pipes, read buffers and the log store.
   const heldBytes = () =>
     producers.reduce((sum, { sent, answered }) => sum + sent - answered, 0) * PAYLOAD_BYTES;
   const seen: number[] = [];

@@ -1,5 +1,5 @@
 /**
- * Appends the values of consecutive `PUT`s of one connection.
+ * Batches the values of a connection's consecutive `PUT`s into appends.
  *
  * @module
  */
@@ -8,19 +8,19 @@ import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { errorText } from "./error_text.ts";
 
-/** Bound for what is appended together, bytes. It must fit into one message to another node. */
+/** Maximum total size of a batch, in bytes. It must fit into one RPC. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
-/** The values for one partition. ⛔ They are one append: several could change their order. */
+/** The values for one partition. ⛔ They must be a single append, because separate appends could be reordered. */
 interface PartitionValues {
   readonly values: Uint8Array[];
   failure: { error: unknown } | null;
 }
 
-/** Owns the requests of one read until they have their responses. Calls of {@link finish} don't overlap. */
+/** Owns the `PUT`s of one read until their responses are written. Calls to {@link finish} must not overlap. */
 export class ValueAppends {
   #partitions: Map<string, PartitionValues> = new Map();
-  /** For each request, the values that its value is one of. */
+  /** The append that each request belongs to, in request order. */
   #requests: PartitionValues[] = [];
   #bytes = 0;
 
@@ -28,12 +28,12 @@ export class ValueAppends {
     return this.#requests.length === 0;
   }
 
-  /** Whether `finish` must be called before a request with so many bytes is added. */
+  /** Whether {@link finish} must be called before adding a value of this size. */
   isFullFor(bytes: number): boolean {
     return this.#bytes > 0 && this.#bytes + bytes > BYTES_MAX;
   }
 
-  /** Adds the value of a `PUT`. It must not change until `finish` has resolved. */
+  /** Adds the value of a `PUT`. The caller must not modify it until {@link finish} resolves. */
   add(partition: string, value: Uint8Array): void {
     let target = this.#partitions.get(partition);
     if (target === undefined) {
@@ -44,7 +44,7 @@ export class ValueAppends {
     this.#bytes += value.length + 4;
   }
 
-  /** Appends all values, and writes one response per request. */
+  /** Appends all values and writes one response per request. */
   async finish(broker: Pick<Broker, "put">, writer: ResponseWriter): Promise<void> {
     const partitions = this.#partitions, requests = this.#requests;
     this.#partitions = new Map();

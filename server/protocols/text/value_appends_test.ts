@@ -6,7 +6,7 @@ import { ValueAppends } from "./value_appends.ts";
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-Deno.test("ValueAppends makes one append of each partition's values, and answers each request", async () => {
+Deno.test("ValueAppends makes one append per partition and responds to each request", async () => {
   const sent = fc.record({
     partition: fc.constantFrom("a", "a/1", "b", "d/2"),
     value: fc.string({ maxLength: 20 }).map(bytesOf),

@@ -19,7 +19,7 @@ export interface ChunkRequest {
   /** The sealed length. */
   end: number;
   /** Zero-based index of the chunk. */
-  piece: number;
+  chunk: number;
 }
 
 /** The state of one target's copy. */
@@ -27,7 +27,7 @@ interface Stream {
   readonly start: number;
   readonly end: number;
   /** Number of chunks requested so far. */
-  pieces: number;
+  chunks: number;
   /** Resolves with the position after the last requested chunk. */
   next: Promise<number>;
 }
@@ -60,28 +60,28 @@ export class ChunkStreams {
    * @throws {UnavailableError} if the chunk is out of sequence, or starts at the end of the stream.
    */
   read(log: Log, request: ChunkRequest & { maxBytes: number }): Promise<LocatedBatch> {
-    const { end, maxBytes, piece, position: start } = request;
-    if (piece === 0) {
-      this.#streams.set(log, { start, end, pieces: 0, next: this.#begin(log, request) });
+    const { end, maxBytes, chunk, position: start } = request;
+    if (chunk === 0) {
+      this.#streams.set(log, { start, end, chunks: 0, next: this.#begin(log, request) });
     }
     const stream = this.#streams.get(log);
-    if (stream?.start !== start || stream.end !== end || stream.pieces !== piece) {
+    if (stream?.start !== start || stream.end !== end || stream.chunks !== chunk) {
       return Promise.reject(
         new UnavailableError(
-          `chunk ${piece} of ${log.name} belongs to a copy that is no longer active`,
+          `chunk ${chunk} of ${log.name} belongs to a copy that is no longer active`,
         ),
       );
     }
-    stream.pieces++;
-    const placed = stream.next.then(async (position) => {
+    stream.chunks++;
+    const located = stream.next.then(async (position) => {
       const batch = await new BoundedLog(log, end).readAppendsAt(position, maxBytes);
       this.#addToDigest(log, { batch, position });
       if (position + batch.count === end) this.#streams.delete(log);
       return { batch, position };
     });
-    stream.next = placed.then(({ batch, position }) => position + batch.count);
+    stream.next = located.then(({ batch, position }) => position + batch.count);
     stream.next.catch(() => {}); // avoid an unhandled rejection after the last chunk
-    return placed;
+    return located;
   }
 
   /** Returns the stream's first position. */

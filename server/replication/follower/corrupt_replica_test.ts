@@ -3,9 +3,9 @@ import type { SimDrive } from "../../../tests/sim/world/mod.ts";
 import { RemoteCorruptionError } from "../../common/mod.ts";
 import { type Digest, replacementLogName, segmentLogName } from "../segment/mod.ts";
 import { repairing } from "../../../tests/helpers/metadata/mod.ts";
-import { Holder, placed, sealAt, target } from "../../../tests/helpers/replication/mod.ts";
+import { located, sealAt, target, TestFollower } from "../../../tests/helpers/replication/mod.ts";
 
-/** Flips a bit of the text wherever it is on the drive. */
+/** Flips a bit in every occurrence of the string on the drive. */
 function corruptText(drive: SimDrive, text: string): void {
   for (const name of drive.names()) {
     const content = new TextDecoder("latin1").decode(drive.copyFile(name));
@@ -15,20 +15,20 @@ function corruptText(drive: SimDrive, text: string): void {
   }
 }
 
-/** They are so long that they are read from the disk. */
-const LONG_ENTRIES = ["first entry", "second entry", "third entry"].map((text) =>
+/** Values that are large enough to be read from the disk. */
+const LARGE_VALUES = ["first entry", "second entry", "third entry"].map((text) =>
   text.padEnd(300_000)
 );
 
-/** A node that has them in a sealed segment, and can copy them from another node. `whole`: their digest. */
-async function sealedHolder(bytes = 900_000): Promise<{ holder: Holder; whole: Digest }> {
-  const holder = await Holder.start();
-  for (const [i, entry] of LONG_ENTRIES.entries()) await holder.append(i, entry);
-  sealAt(holder.state, LONG_ENTRIES.length, { bytes });
+/** A node with those values in a sealed segment, which it can copy from another node. `whole` is their digest. */
+async function sealedHolder(bytes = 900_000): Promise<{ holder: TestFollower; whole: Digest }> {
+  const holder = await TestFollower.start();
+  for (const [i, entry] of LARGE_VALUES.entries()) await holder.append(i, entry);
+  sealAt(holder.state, LARGE_VALUES.length, { bytes });
   holder.replicas.partitionChanged(holder.state.partitions.get("t")!, null);
   const whole = await holder.replicas.digest(target);
   holder.digestAt = () => Promise.resolve(whole);
-  holder.copyRecords = (position) => Promise.resolve(placed(position, LONG_ENTRIES[position]!));
+  holder.copyRecords = (position) => Promise.resolve(located(position, LARGE_VALUES[position]!));
   return { holder, whole };
 }
 
@@ -39,15 +39,15 @@ async function until(condition: () => boolean): Promise<void> {
   assert.ok(condition());
 }
 
-Deno.test("Replicas keeps the good frames of a corrupt replica until the new copy is complete", async () => {
+Deno.test("Replicas retains the intact frames of a corrupt replica until the new copy is complete", async () => {
   const { holder, whole } = await sealedHolder();
   const own = () => holder.store.get(segmentLogName("t", 1));
   const textAt = async (position: number) =>
     new TextDecoder().decode((await own()!.read(position, { maxBytes: 1 })).bytes);
-  corruptText(holder.drive, LONG_ENTRIES[1]!);
+  corruptText(holder.drive, LARGE_VALUES[1]!);
   await assert.rejects(textAt(1), { name: "CorruptionError" });
 
-  // The other node has a good replica, and is lost after it has sent the first part.
+  // The other node has an intact replica, and fails after it has sent the first chunk.
   let lives = false;
   let failures = 0;
   const { copyRecords } = holder;
@@ -62,26 +62,26 @@ Deno.test("Replicas keeps the good frames of a corrupt replica until the new cop
   assert.match(await textAt(2), /third/);
 
   lives = true;
-  await until(() => own()?.damage.length === 0 && own()?.durablePosition === LONG_ENTRIES.length);
+  await until(() => own()?.damage.length === 0 && own()?.durablePosition === LARGE_VALUES.length);
   assert.deepEqual(await holder.replicas.digest(target), whole);
   await until(() => holder.store.list().every(({ name }) => !name.startsWith("spare/")));
 });
 
-Deno.test("Replicas repairs a replica from another corrupt one and from its own good frames", async () => {
+Deno.test("Replicas repairs a replica from another corrupt replica and its own intact frames", async () => {
   const { holder, whole } = await sealedHolder();
   const own = () => holder.store.get(segmentLogName("t", 1));
   const corrupt = () => Promise.reject(new RemoteCorruptionError("the frame is corrupt"));
   const { copyRecords } = holder;
   holder.copyRecords = (position) => position === 0 ? corrupt() : copyRecords(position);
   holder.digestAt = corrupt;
-  corruptText(holder.drive, LONG_ENTRIES[1]!);
+  corruptText(holder.drive, LARGE_VALUES[1]!);
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
   holder.replicas.repairCorrupt();
-  await until(() => own()?.damage.length === 0 && own()?.durablePosition === LONG_ENTRIES.length);
+  await until(() => own()?.damage.length === 0 && own()?.durablePosition === LARGE_VALUES.length);
   assert.deepEqual(await holder.replicas.digest(target), whole);
 });
 
-Deno.test("Replicas keeps the good frames if all replicas are corrupt at the same place", async () => {
+Deno.test("Replicas retains the intact frames if all replicas are corrupt at the same position", async () => {
   const { holder } = await sealedHolder();
   const log = holder.store.get(segmentLogName("t", 1))!;
   let failures = 0;
@@ -91,7 +91,7 @@ Deno.test("Replicas keeps the good frames if all replicas are corrupt at the sam
     failures++;
     return Promise.reject(new RemoteCorruptionError("the frame is corrupt"));
   };
-  corruptText(holder.drive, LONG_ENTRIES[1]!);
+  corruptText(holder.drive, LARGE_VALUES[1]!);
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
   holder.replicas.repairCorrupt();
   await until(() => failures > 2);
@@ -99,12 +99,12 @@ Deno.test("Replicas keeps the good frames if all replicas are corrupt at the sam
   assert.equal((await log.read(2, { maxBytes: 1 })).count, 1);
 });
 
-Deno.test("Replicas continues with the replacement that the previous process had copied", async () => {
-  const holder = await Holder.start();
+Deno.test("Replicas resumes from the replacement that the previous process copied", async () => {
+  const holder = await TestFollower.start();
   const name = segmentLogName("t", 1);
   const spare = holder.store.create(replacementLogName(target));
-  await spare.append(placed(0, "a", "b").batch);
-  await spare.append(placed(2, "c").batch);
+  await spare.append(located(0, "a", "b").batch);
+  await spare.append(located(2, "c").batch);
   sealAt(holder.state, 3);
   holder.drive.crash("lost");
   await holder.open();
@@ -114,31 +114,31 @@ Deno.test("Replicas continues with the replacement that the previous process had
   await until(() => holder.store.get(replacementLogName(target)) === undefined);
 });
 
-Deno.test("Replicas.collectGarbage() deletes replacements that nobody works on any more", async () => {
-  const holder = await Holder.start();
-  await holder.store.create(replacementLogName(target)).append(placed(0, "a").batch);
+Deno.test("Replicas.collectGarbage() deletes abandoned replacements", async () => {
+  const holder = await TestFollower.start();
+  await holder.store.create(replacementLogName(target)).append(located(0, "a").batch);
   holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   await holder.replicas.collectGarbage();
   assert.equal(holder.store.get(replacementLogName(target)), undefined);
 });
 
-Deno.test("Replicas.complete() replaces an old corrupt replica that other nodes had replaced", async () => {
+Deno.test("Replicas.complete() replaces a stale corrupt replica that had left the replica set", async () => {
   const { holder, whole } = await sealedHolder();
   holder.state.apply(repairing(holder.state, "dropReplica", { ...target, node: 2 }), []);
   holder.replicas.partitionChanged(holder.state.partitions.get("t")!, null);
-  corruptText(holder.drive, LONG_ENTRIES[1]!);
+  corruptText(holder.drive, LARGE_VALUES[1]!);
   await holder.replicas.complete(target, { from: 3, end: whole.length });
-  // The comparison finds it, and the next attempt repairs it.
+  // The digest comparison detects the corruption, and the next attempt repairs it.
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
   await holder.replicas.complete(target, { from: 3, end: whole.length });
   assert.deepEqual(await holder.replicas.digest(target), whole);
 });
 
-Deno.test("Replicas repairs a corrupt replica even if a recovery asked for it after the seal", async () => {
+Deno.test("Replicas repairs a corrupt replica even if a recovery accessed it after the seal", async () => {
   for (const ask of ["fence", "complete"] as const) {
     const { holder, whole } = await sealedHolder();
     await holder.replicas[ask](target, { from: 3, end: whole.length });
-    corruptText(holder.drive, LONG_ENTRIES[1]!);
+    corruptText(holder.drive, LARGE_VALUES[1]!);
     await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
     holder.replicas.repairCorrupt();
     const own = () => holder.store.get(segmentLogName("t", 1));
@@ -147,7 +147,7 @@ Deno.test("Replicas repairs a corrupt replica even if a recovery asked for it af
   }
 });
 
-Deno.test("Replicas retries after growing delays if a frame is corrupt on all replicas", async () => {
+Deno.test("Replicas retries with increasing backoff if a frame is corrupt on all replicas", async () => {
   const { holder } = await sealedHolder();
   const corrupt = () => Promise.reject(new RemoteCorruptionError("the frame is corrupt"));
   holder.copyRecords = holder.digestAt = corrupt;
@@ -157,7 +157,7 @@ Deno.test("Replicas retries after growing delays if a frame is corrupt on all re
     if (delayMs > 100) pausesMs.push(delayMs);
     return after(0, task);
   };
-  corruptText(holder.drive, LONG_ENTRIES[1]!);
+  corruptText(holder.drive, LARGE_VALUES[1]!);
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
   holder.replicas.repairCorrupt();
   await until(() => pausesMs.length > 6);
@@ -166,26 +166,26 @@ Deno.test("Replicas retries after growing delays if a frame is corrupt on all re
 });
 
 Deno.test("Replicas.digest() reads a log from its extents, not from the journal's memory", async () => {
-  const holder = await Holder.start();
+  const holder = await TestFollower.start();
   await holder.append(0, "a short entry");
   sealAt(holder.state, 1);
   const log = holder.store.get(segmentLogName("t", 1))!;
   assert.equal(await log.locate(0, 1), null, "at first it is only in the journal");
-  // The frame that lasts differs from the copy in memory.
+  // The frame on disk differs from the copy in memory.
   const syncToExtents = log.syncToExtents.bind(log);
   log.syncToExtents = () => syncToExtents().then(() => corruptText(holder.drive, "a short entry"));
   await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
 });
 
 Deno.test("Replicas reads the new copy from its extents before it deletes a corrupt replica", async () => {
-  const holder = await Holder.start();
+  const holder = await TestFollower.start();
   await holder.append(0, "a short entry");
   sealAt(holder.state, 1);
   const whole = await holder.replicas.digest(target);
   const name = segmentLogName("t", 1), corrupt = holder.store.get(name)!;
   corruptText(holder.drive, "a short entry");
   await assert.rejects(corrupt.read(0, { maxBytes: 1 }), { name: "CorruptionError" });
-  holder.copyRecords = (position) => Promise.resolve(placed(position, "a short entry"));
+  holder.copyRecords = (position) => Promise.resolve(located(position, "a short entry"));
   let wasInExtents = false;
   holder.digestAt = async () => {
     wasInExtents = await holder.store.get(replacementLogName(target))!.locate(0, 1) !== null;
@@ -197,15 +197,15 @@ Deno.test("Replicas reads the new copy from its extents before it deletes a corr
   assert.notEqual(await holder.store.get(name)!.locate(0, 1), null);
 });
 
-/** The error of the job that completes replicas, if its last attempt has failed. */
-function completionError({ jobs }: Holder): string {
+/** Returns the error of the replica completion job, if its last attempt failed. */
+function completionError({ jobs }: TestFollower): string {
   return JSON.stringify(jobs.report.find(({ name }) => name === "replica-completion"));
 }
 
 Deno.test("Replicas copies a corrupt or missing replica only if that leaves space for appends", async () => {
   for (const fault of ["corrupt", "missing"]) {
     const { holder, whole } = await sealedHolder(5e6), name = segmentLogName("t", 1);
-    corruptText(holder.drive, LONG_ENTRIES[1]!);
+    corruptText(holder.drive, LARGE_VALUES[1]!);
     await assert.rejects(holder.replicas.digest(target), { name: "CorruptionError" });
     if (fault === "missing") await holder.store.delete(name);
     let copies = 0;
@@ -221,7 +221,7 @@ Deno.test("Replicas copies a corrupt or missing replica only if that leaves spac
 });
 
 Deno.test("Replicas reports a missing replica that no other node has", async () => {
-  const holder = await Holder.start();
+  const holder = await TestFollower.start();
   sealAt(holder.state, 1);
   for (const node of [1, 3]) {
     holder.state.apply(repairing(holder.state, "dropReplica", { ...target, node }), []);
@@ -231,18 +231,18 @@ Deno.test("Replicas reports a missing replica that no other node has", async () 
   holder.replicas.stop();
 });
 
-Deno.test("Replicas.copySlice() requests no more pieces ahead than the share of memory has room for", async () => {
+Deno.test("Replicas.copySlice() prefetches no more chunks than its memory share allows", async () => {
   for (const [mib, expected] of [[3, 1], [12, 3], [32, 8]] as const) {
-    const holder = await Holder.start();
+    const holder = await TestFollower.start();
     await holder.store.close();
     holder.drive.kill();
     await holder.open({ copyBytesMax: mib * 2 ** 20 });
     let requests = 0;
     holder.copyRecords = () =>
-      requests++ === 0 ? Promise.resolve(placed(0, "a")) : Promise.reject(new Error("enough"));
+      requests++ === 0 ? Promise.resolve(located(0, "a")) : Promise.reject(new Error("enough"));
     const slice = { from: 3, end: 100, maxBytes: 1e6 };
     await assert.rejects(holder.replicas.copySlice(target, slice), /enough/);
-    // The first piece is in flight until it is durable.
+    // The first chunk is in flight until it is durable.
     assert.equal(requests, Math.max(2, expected));
   }
 });

@@ -1,10 +1,10 @@
 /**
  * Persists the segments that a node has fenced, and those whose local replica is uncertain (see
- * docs/internals/replication.md).
+ * docs/internals/failover.md).
  *
- * The records are stored in a dedicated log, `fences/N`. Appends to it are always synced, regardless of topic durability,
- * because a lost fence can lose acknowledged messages. If several such logs exist, all of them apply. A new log is
- * complete before the old one is deleted.
+ * The records are stored in a dedicated log, `fences/N`. Appends to it are always synced, regardless of topic
+ * durability, because a lost fence can lose acknowledged messages. If several such logs exist, all of them apply. A new
+ * log is complete before the old one is deleted.
  *
  * | bytes | record field |
  * | ----- | ----- |
@@ -12,9 +12,9 @@
  * | 4 | segment number |
  * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
  *
- * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that the
- * log store writes after a possible power loss. ⛔ Only that first start can detect the power loss. Without the marker,
- * a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
+ * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that
+ * the log store writes after a possible power loss. ⛔ Only that first start can detect the power loss. Without the
+ * marker, a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
  *
  * @module
  */
@@ -296,7 +296,7 @@ export interface SettleParts {
 /**
  * ⛔ A node that may have lost records or fences must not participate in any segment that was open at the time. This
  * function gets those segments from current metadata, and persists them as uncertain. Until it resolves, the node
- * participates in no segment. See docs/internals/replication.md.
+ * participates in no segment. See docs/internals/failover.md.
  */
 export async function settleUncertain(parts: SettleParts): Promise<void> {
   const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = parts;
@@ -306,8 +306,8 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
     try {
       await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
-      // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be older at first, and the
-      // node would accept the old writer again.
+      // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be older at first, and
+      // the node would accept the old writer again.
       await fences.renew(uncertain, isEnded);
       if (uncertain.length > 0) {
         logger.log("warn", "acknowledged writes may have been lost; open replicas are uncertain", {
@@ -326,9 +326,9 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
 }
 
 /**
- * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, that is all of them.
- * After a power loss, it is those that acknowledge records before syncing. The log store detects other missing records
- * itself.
+ * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, that is all of
+ * them. After a power loss, it is those that acknowledge records before syncing. The log store detects other missing
+ * records itself.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,

@@ -6,7 +6,7 @@ import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
 
 const target = { partition: "t", segment: 3 };
 
-/** A drive, and what a process finds on it. */
+/** A simulated drive, and the fences that a process loads from it. */
 function setUp() {
   const clock = new SimClock();
   const random = new SeededRandom(1);
@@ -31,12 +31,12 @@ Deno.test("Fences survives power losses", async () => {
   assert.ok(again.has(target) && !again.has({ ...target, segment: 4 }));
 });
 
-Deno.test("Fences remembers a power loss until it knows the uncertain segments", async () => {
+Deno.test("Fences persists a power loss until the uncertain segments are determined", async () => {
   const { drive, settle, open, openStore } = setUp();
   await settle(open("boot 1"));
   drive.crash("lost");
-  // The process is killed before it has read the fences. The next one starts in the same boot, which must not make it
-  // certain.
+  // The process is killed before it has read the fences. The next process starts in the same boot, which must not
+  // make it certain.
   await settle(openStore("boot 2"));
   drive.kill();
   assert.equal((await settle(open("boot 2"))).hasUnclearedPowerLoss, true);
@@ -50,7 +50,7 @@ Deno.test("Fences remembers a power loss until it knows the uncertain segments",
   assert.deepEqual([last.hasUnclearedPowerLoss, last.isUncertain(target)], [false, true]);
 });
 
-Deno.test("Fences knows whether partitions were synced at the power loss, whatever the setting is now", async () => {
+Deno.test("Fences uses the fsync policy at the time of the power loss, not the current setting", async () => {
   for (const before of ["each", "none", { ms: 10 }] as const) {
     const { drive, settle, open } = setUp();
     await settle(open("boot 1", before));
@@ -66,7 +66,7 @@ Deno.test("Fences knows whether partitions were synced at the power loss, whatev
   }
 });
 
-Deno.test("Fences opens on a full disk, and syncs when there is room", async () => {
+Deno.test("Fences opens on a full disk, and syncs when space is free", async () => {
   const { drive, settle, open } = setUp();
   await settle((await settle(open("boot 1"))).renew([], () => false));
   drive.kill();
@@ -90,7 +90,7 @@ Deno.test("Fences opens on a full disk, and syncs when there is room", async () 
   assert.deepEqual((await settle(open("boot 1"))).uncertain, [target]);
 });
 
-Deno.test("Fences that are requested together are all durable, or none is, and can be requested again", async () => {
+Deno.test("Concurrently requested fences become durable atomically, and can be retried", async () => {
   const { drive, settle, open } = setUp();
   const fences = await settle(open("boot 1"));
   const targets = [1, 2, 3].map((segment) => ({ ...target, segment }));

@@ -1,8 +1,8 @@
 /**
  * The local replica of a segment that another node leads, or that is closed.
  *
- * It accepts appends only at its log end, and reports its durable position. ⛔ Once fenced, it acknowledges nothing to the
- * leader, not even records that it already has. docs/internals/replication.md shows the race that this prevents.
+ * It accepts appends only at its log end, and reports its durable position. ⛔ Once fenced, it acknowledges nothing to
+ * the leader, not even records that it already has. docs/internals/failover.md shows the race that this prevents.
  *
  * @module
  */
@@ -58,7 +58,7 @@ export interface ExtentWaiter {
 /** An append that is waiting to become durable in the replica's log. */
 class ReplicaAppend implements AppendWaiter {
   /** Whether the log has accepted the records. */
-  isTaken = false;
+  isAccepted = false;
 
   constructor(
     readonly replica: Replica,
@@ -72,7 +72,7 @@ class ReplicaAppend implements AppendWaiter {
   }
 
   reject(error: unknown): void {
-    this.replica.onRefused(this, error);
+    this.replica.onRejected(this, error);
   }
 }
 
@@ -94,13 +94,13 @@ export class Replica {
   /** The pending sync of recovered records, which must complete before they are acknowledged. `null` if none. */
   #opening: Promise<void> | null = null;
   /** ⛔ The log has records that it didn't append itself, and that may not be synced. */
-  #hasFound = false;
+  #hasRecoveredRecords = false;
   readonly generation: number | undefined;
   readonly #store: LogStore;
   readonly #name: string;
   readonly #durability: Durability | null;
-  readonly #room: Pick<DiskSpace, "refused"> | undefined;
-  /** All changes of the log's end but the writer's appends. They run one after the other. */
+  readonly #diskSpace: Pick<DiskSpace, "rejectedLocally"> | undefined;
+  /** Serializes all changes to the log end, except the leader's appends. */
   #repairs: Promise<unknown> = Promise.resolve();
   #repairing = 0;
 
@@ -112,8 +112,8 @@ export class Replica {
       generation?: number | undefined;
       durability: Durability | null;
       emit?: SegmentEmitter;
-      room?: Pick<DiskSpace, "refused">;
-      /** The name of its log, if it isn't the usual one. */
+      diskSpace?: Pick<DiskSpace, "rejectedLocally">;
+      /** Overrides the log name. */
       name?: string;
     },
   ) {
@@ -124,21 +124,21 @@ export class Replica {
     this.generation = parts.generation;
     this.#durability = parts.durability;
     this.#emit = parts.emit;
-    this.#room = parts.room;
+    this.#diskSpace = parts.diskSpace;
     this.#log = store.get(this.#name);
   }
 
-  /** Names its log for other nodes. */
+  /** Identifies the log in RPCs. */
   get target(): SegmentTarget {
     return targetOf(this.partition, { number: this.segment, generation: this.generation ?? 0 });
   }
 
-  /** The log. A replica that never got a record has none. */
+  /** The replica's log. It is created by the first append. */
   get log(): Log | undefined {
     return this.#log;
   }
 
-  /** Its log was deleted meanwhile, so its records are on no disk any more. */
+  /** Whether the log has been deleted from the log store. */
   get isDeleted(): boolean {
     return this.#log !== undefined && this.#store.get(this.#name) !== this.#log;
   }
@@ -147,29 +147,29 @@ export class Replica {
     return { end: this.#log?.endPosition ?? 0, durable: this.#durable };
   }
 
-  /** Entries that are here and committed, as far as the writer has told. */
+  /** Number of local messages that the leader has reported as committed. */
   get committedMessageCount(): number {
     return Math.min(this.#committed, this.entries);
   }
 
-  /** The writer says that so many entries are committed. An older message changes nothing. */
+  /** Updates the committed message count from a leader's batch. Ignores stale values. */
   learnCommitted({ committed, transactions }: StreamedBatch): void {
     if (committed < this.#committed) return;
     this.#committed = committed;
     this.#transactions = transactions;
   }
 
-  /** What the writer has told of transactions with that count; `null`: nothing yet. */
+  /** The transaction state that the leader sent with that count, or `null` if none has arrived. */
   get transactions(): TransactionSummary | null {
     return this.#transactions;
   }
 
-  /** Entries before the end. */
+  /** Number of messages in the log. */
   get entries(): number {
     return this.#log?.endOffset ?? 0;
   }
 
-  /** Syncs all records, including appends that are on their way at the call, and returns the extent. */
+  /** Syncs all records, including appends in flight, and returns the extent. */
   async settle(): Promise<ReplicaExtent> {
     if (this.#log) {
       await this.#log.sync();
@@ -182,23 +182,23 @@ export class Replica {
   }
 
   /**
-   * Appends those records of `placed` that are new, if it begins at or before the end. Resolves when they are durable.
-   * After a gap nothing is appended, and the answer says where the end is. `copiedFrom`: the records come from that
-   * node's replica, not from the writer.
+   * Appends the records that the log doesn't have yet, and resolves when they are durable. If the batch starts beyond
+   * the log end, nothing is appended, and the result reports the log end. `copiedFrom` is the source node if the
+   * records come from another replica instead of the leader.
    */
-  append(placed: LocatedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
+  append(located: LocatedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
     const waiter = Promise.withResolvers<ReplicaExtent>();
-    this.appendFor(waiter, placed, options.copiedFrom);
+    this.appendFor(waiter, located, options.copiedFrom);
     return waiter.promise;
   }
 
-  /** The same without a promise: a node may follow thousands of segments. The waiter may be called at once. */
+  /** Callback form of {@link append}, since a node may follow thousands of segments. May call back synchronously. */
   appendFor(waiter: ExtentWaiter, { batch, position }: LocatedBatch, copiedFrom?: number): void {
-    // No wait before the append, so that batches are appended in the order in which they arrive.
+    // Don't await before the append: batches must be appended in arrival order.
     const log = this.#log ??= openReplicaLog(this.#store, this.#name, this.#durability);
     const start = log.endPosition;
-    this.#hasFound ||= start !== this.#appendedEnd && start > this.#durable;
-    if (this.#hasFound) waiter = this.#afterOpening(waiter);
+    this.#hasRecoveredRecords ||= start !== this.#appendedEnd && start > this.#durable;
+    if (this.#hasRecoveredRecords) waiter = this.#afterOpening(waiter);
     const known = start - position;
     if (known < 0) return waiter.resolve(this.extent);
     if (known >= batch.count) return pass(this.settle(), waiter);
@@ -206,29 +206,31 @@ export class Replica {
     const append = new ReplicaAppend(this, waiter, start + fresh.count, fresh.bytes.length);
     log.appendFor(append, fresh);
     if (log.endPosition !== append.end) return;
-    append.isTaken = true;
+    append.isAccepted = true;
     this.#appendedEnd = append.end;
     this.#emitAppend(start, fresh, copiedFrom);
   }
 
-  /** For its appends. */
+  /** Called by `ReplicaAppend` when its records are durable. */
   onDurable({ end, waiter }: ReplicaAppend): void {
-    if (!this.#hasFound) this.#durable = Math.max(this.#durable, end);
+    if (!this.#hasRecoveredRecords) this.#durable = Math.max(this.#durable, end);
     waiter.resolve({ end: this.#log?.endPosition ?? 0, durable: Math.max(this.#durable, end) });
   }
 
-  /** The same. */
-  onRefused({ isTaken, lengthBytes, waiter }: ReplicaAppend, error: unknown): void {
-    // If the log refused it at once (it was deleted, or the store has failed), there is nothing to take back.
-    if (isTaken) this.#emit?.({ kind: "takeBack", length: this.#log?.endPosition ?? 0 });
-    if (error instanceof DiskFullError) this.#room?.refused(lengthBytes);
+  /** Called by `ReplicaAppend` when it fails. */
+  onRejected({ isAccepted, lengthBytes, waiter }: ReplicaAppend, error: unknown): void {
+    // If the log never accepted the records (it was deleted, or the store has failed), there is nothing to roll back.
+    if (isAccepted) this.#emit?.({ kind: "takeBack", length: this.#log?.endPosition ?? 0 });
+    if (error instanceof DiskFullError) this.#diskSpace?.rejectedLocally(lengthBytes);
     waiter.reject(error);
   }
 
-  /** Returns a waiter that passes its answer on once the records that were found are synced. */
+  /** Wraps a waiter so that it resolves only after the recovered records are synced. */
   #afterOpening(waiter: ExtentWaiter): ExtentWaiter {
-    // After a failure the next append tries again: a full disk may have room by then.
-    const opening = this.#opening ??= this.settle().then(() => void (this.#hasFound = false))
+    // After a failure the next append retries: a full disk may have free space by then.
+    const opening = this.#opening ??= this.settle().then(() =>
+      void (this.#hasRecoveredRecords = false)
+    )
       .finally(() => this.#opening = null);
     opening.catch(() => {}); // there may be no other handler
     const resolve = async ({ durable }: ReplicaExtent) => {
@@ -242,10 +244,7 @@ export class Replica {
     };
   }
 
-  /**
-   * Runs `work`, which changes the end of the log for a recovery or after a seal. Waits until earlier work of this
-   * kind is done.
-   */
+  /** Runs `work`, which changes the log end during a recovery or after a seal. Calls run one at a time, in order. */
   repair<T>(work: () => Promise<T>): Promise<T> {
     this.#repairing++;
     const result = this.#repairs.then(work);
@@ -253,8 +252,8 @@ export class Replica {
     return result;
   }
 
-  /** Whether it has exactly so many records, all of them synced and none corrupt, and nobody repairs it. */
-  isWhole(length: number): boolean {
+  /** Whether the log has exactly `length` records, all synced and intact, and no repair is in progress. */
+  isComplete(length: number): boolean {
     if (this.#repairing > 0 || this.isDeleted) return false;
     if (this.#log === undefined) return length === 0;
     const { damage, durablePosition, endPosition } = this.#log;
@@ -262,8 +261,8 @@ export class Replica {
   }
 
   /**
-   * Deletes the log, to begin anew. Call it only within `repair`, and only if all its records are elsewhere on this
-   * disk, or are not needed.
+   * Deletes the log, so that it can be copied again. Call it only within `repair`, and only if this disk has another
+   * copy of all records that are still needed.
    */
   async discard(): Promise<void> {
     this.#emit?.({ kind: "discard" });
@@ -271,23 +270,23 @@ export class Replica {
     this.#emit?.({ kind: "deleted" });
     this.#log = undefined;
     this.#durable = this.#appendedEnd = 0;
-    this.#hasFound = false;
+    this.#hasRecoveredRecords = false;
   }
 
-  /** Cuts records that are not part of the sealed segment. Call it only within `repair`. */
-  async cut(position: number): Promise<void> {
+  /** Truncates records that are not part of the sealed segment. Call it only within `repair`. */
+  async truncate(position: number): Promise<void> {
     if (this.#log === undefined || this.#log.endPosition <= position) return;
     await this.#log.truncateTail(position);
     this.#emit?.({ kind: "cut", length: position });
     this.#durable = Math.min(this.#durable, position);
   }
 
-  /** Reports that the writer is told this length. */
+  /** Emits an event for the length that is acknowledged to the leader. */
   emitAcknowledged(length: number): void {
     this.#emit?.({ kind: "acknowledge", length });
   }
 
-  /** Reports that copied records are durable up to this length. */
+  /** Emits an event for the length up to which copied records are durable. */
   emitSynced(length: number): void {
     this.#emit?.({ kind: "sync", length });
   }
@@ -298,7 +297,7 @@ export class Replica {
   }
 }
 
-/** Tells a waiter what a promise says. */
+/** Forwards the outcome of a promise to a waiter. */
 function pass(promise: Promise<ReplicaExtent>, waiter: ExtentWaiter): void {
   promise.then((extent) => waiter.resolve(extent), (error) => waiter.reject(error));
 }

@@ -1,12 +1,12 @@
 /**
- * Copies what this node's replicas lack from other nodes, and replaces corrupt replicas of sealed segments.
+ * Copies missing records from other nodes to the local replicas, and replaces corrupt replicas of sealed segments.
  *
- * ⛔ A corrupt replica stays until the new copy is complete, durable, and equal to another node's replica. Its good
- * frames may be the last ones: the other node may be lost before it has sent everything, or have a corrupt frame
- * itself, elsewhere.
+ * ⛔ A corrupt replica is retained until the new copy is complete, durable, and equal to another node's replica. Its
+ * intact frames may be the only ones left: the source node may fail during the copy, or have a corrupt frame at
+ * another position.
  *
- * A log can't be renamed. So the new copy gets a log of its own (the replacement), and at the end it is copied once
- * more, on this disk. If the process dies meanwhile, the next one finds the replacement and continues.
+ * A log can't be renamed. The new copy is therefore written to a separate log (the replacement), and then copied
+ * locally to the original name. After a crash, the next process finds the replacement and resumes.
  *
  * @module
  */
@@ -32,89 +32,89 @@ import { mustHaveSpaceToComplete } from "./copy_space.ts";
 import { type LocatedBatch, Replica } from "./replica.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
 
-/** Slices that a node takes at the same time. The Raft leader keeps this limit. It is low, so that clients aren't slowed down. */
+/** Maximum concurrent slice copies per node, enforced by the Raft leader. It is low to protect client traffic. */
 export const SLOTS_PER_NODE = 2;
-/** How long to wait before one piece tries a full disk again, milliseconds. */
+/** Backoff before one chunk is retried on a full disk, in milliseconds. */
 const DISK_SPACE_RETRY_MS = 5000;
 /**
- * How long to wait before a corrupt replica is copied anew on a full disk, milliseconds. Until then clients can use what
- * room there is.
+ * Backoff before the replacement of a corrupt replica is retried on a full disk, in milliseconds. Clients can use the
+ * remaining space in the meantime.
  */
 const REPLACEMENT_RETRY_MS = 10_000;
 
-/** Where a replica gets the records that it lacks. */
+/** The source of a replica's missing records. */
 export interface CopySource {
-  /** A node that has them. */
+  /** The source node. */
   from: number;
   end: number;
-  /** A log on this disk with the same records. It is used instead of the node. */
+  /** A local log with the same records. If set, it is read instead of the source node. */
   replacement?: Log;
-  /** This node's own corrupt log. Its good frames are used where the other node's replica is corrupt too. */
+  /** The local corrupt log. Its intact frames are used where the source replica is also corrupt. */
   corrupt?: Log;
-  /** Nobody waits for this copy, so others go first. */
+  /** Whether no caller waits for this copy, so that it has low priority. */
   isBackground?: boolean;
 }
 
-/** A part of a sealed segment's copy. It begins where the replica ends. */
+/** One step in the copy of a sealed segment. It starts at the replica's log end. */
 export interface CopySlice extends Pick<CopySource, "end" | "from"> {
-  /** No piece is requested that is expected to begin after this number of bytes. */
+  /** Size limit in bytes. A chunk is requested only if it is expected to start within the limit. */
   maxBytes: number;
 }
 
-/** What a slice has copied. */
+/** The result of copying a slice. */
 export interface CopiedSlice {
-  /** The replica is durable up to here. */
+  /** The replica's durable position. */
   position: number;
   bytes: number;
 }
 
-/** One per node. */
+/** Copies records into the local replicas, within the node's memory limit for copies. Called by `Replicas`. */
 export class ReplicaCopier {
   readonly #parts: Omit<ReplicasParts, "fences">;
   readonly #limiter: CopyLimiter;
-  /** Pieces of a slice that are requested, or not durable yet, at the same time. Half of them may wait for the disk. */
+  /** Maximum number of a slice's chunks that are requested or not yet durable. Half of them may wait for the disk. */
   readonly #inFlightMax: number;
   /**
-   * Replaces one corrupt replica at a time. A lost file may have had a piece of each, and copies of all of them at
-   * once would fill the disk.
+   * Limits replacement to one corrupt replica at a time. One lost data file can corrupt many replicas, and copying all
+   * of them concurrently would fill the disk.
    */
   readonly #replacements = new Semaphore(1);
 
   constructor(parts: Omit<ReplicasParts, "fences">) {
     this.#parts = parts;
-    // Slices get up to half of the memory, and the copies that nobody waits for get the rest.
-    const pieces = Math.floor((parts.copyBytesMax ?? shareBytes("copies")) / READ_BYTES_MAX);
-    this.#inFlightMax = Math.max(1, Math.floor(pieces / 2 / SLOTS_PER_NODE));
-    this.#limiter = new CopyLimiter(parts.clock, pieces - SLOTS_PER_NODE * this.#inFlightMax);
+    // Slices get up to half of the memory. Background copies get the remainder.
+    const chunks = Math.floor((parts.copyBytesMax ?? shareBytes("copies")) / READ_BYTES_MAX);
+    this.#inFlightMax = Math.max(1, Math.floor(chunks / 2 / SLOTS_PER_NODE));
+    this.#limiter = new CopyLimiter(parts.clock, chunks - SLOTS_PER_NODE * this.#inFlightMax);
   }
 
   /**
-   * Makes the replica exactly what was sealed, without a corrupt frame. Call it only within `Replica.repair`. If it fails,
-   * or the process dies, the next call continues.
+   * Makes the replica identical to the sealed segment, with no corrupt frames. Call it only within `Replica.repair`.
+   * After a failure or a crash, the next call resumes.
    */
   async complete(replica: Replica, source: CopySource): Promise<void> {
     await this.prepare(replica, source);
     await this.copyUpTo(replica, source);
   }
 
-  /** The first part of {@link complete}: afterwards the replica only lacks records. */
+  /** The first step of {@link complete}: truncates the replica and replaces it if corrupt. It may still be short. */
   async prepare(replica: Replica, source: CopySource): Promise<void> {
-    await replica.cut(source.end);
+    await replica.truncate(source.end);
     const replace = () => this.#replaceIfCorrupt(replica, source);
     await (replica.log?.damage.length ? this.#replacements.take(replace) : replace());
   }
 
-  /** Copies one piece after the other. Hundreds of these may run side by side. */
+  /** Copies chunks sequentially. Hundreds of these calls may run concurrently. */
   async copyUpTo(replica: Replica, source: CopySource): Promise<void> {
     const copy = async () => {
-      // Not from a replacement: the corrupt replica has just left its space.
+      // A copy from a replacement needs no check: deleting the corrupt replica has just freed the space.
       if (source.isBackground && !source.replacement) {
         const sealedBytes = segmentWith(this.#parts.metadata(), replica)?.bytes ?? 0;
         await mustHaveSpaceToComplete(this.#parts, sealedBytes - (replica.log?.payloadBytes ?? 0));
       }
-      const position = replica.extent.end, placed = await this.#readChunk(replica, source);
-      mustBeginAt(placed, { position, replica, from: source.from });
-      await this.#appendChunk(replica, placed, source);
+      const position = replica.extent.end, located = await this.#readChunk(replica, source);
+      mustBeginAt(located, { position, replica, from: source.from });
+      await this.#appendChunk(replica, located, source);
     };
     await replica.settle();
     while (replica.extent.end < source.end) {
@@ -123,19 +123,19 @@ export class ReplicaCopier {
     this.#endCopy(replica, source.end);
   }
 
-  /** Copies a slice, with several pieces in flight. The Raft leader limits how many slices a node takes at a time. */
+  /** Copies a slice, with several chunks in flight. The Raft leader limits the concurrent slices per node. */
   async copySlice(replica: Replica, slice: CopySlice): Promise<CopiedSlice> {
     const { end: start } = await replica.settle();
     const appends: Promise<unknown>[] = [];
     let bytes = 0;
     try {
-      for await (const placed of this.#pieces(replica, { ...slice, start, appends })) {
-        bytes += placed.batch.bytes.length;
-        appends.push(handled(this.#appendChunk(replica, placed, slice)));
+      for await (const located of this.#chunks(replica, { ...slice, start, appends })) {
+        bytes += located.batch.bytes.length;
+        appends.push(handled(this.#appendChunk(replica, located, slice)));
         if (appends.length > this.#inFlightMax / 2) await appends.shift();
       }
     } finally {
-      // A full disk takes appends back, and then the next piece doesn't fit. The first error names the cause.
+      // A full disk rolls appends back, so the following chunks fail too. Report the first error, which is the cause.
       await Promise.allSettled(appends);
       await Promise.all(appends);
     }
@@ -144,27 +144,27 @@ export class ReplicaCopier {
     return { position, bytes };
   }
 
-  /** Requests as many pieces ahead as the rest of the slice will have, judging by the last piece. */
-  async *#pieces(
+  /** Yields the slice's chunks. Prefetches the remainder of the slice, estimated from the size of the last chunk. */
+  async *#chunks(
     replica: Replica,
     slice: CopySlice & { start: number; appends: readonly unknown[] },
   ): AsyncIterable<LocatedBatch> {
     const { appends, end, from, maxBytes, start } = slice, { target } = replica;
     const requests: Promise<LocatedBatch>[] = [];
-    for (let position = start, bytes = 0, piece = 0, ahead = 1; position < end;) {
+    for (let position = start, bytes = 0, chunk = 0, ahead = 1; position < end;) {
       while (requests.length < Math.min(ahead, this.#inFlightMax - appends.length)) {
-        const place = from === BUCKET ? { position } : { position: start, piece: piece++ };
+        const place = from === BUCKET ? { position } : { position: start, chunk: chunk++ };
         requests.push(handled(this.#parts.others.copy(from, { ...target, ...place, end })));
       }
       if (requests.length === 0) return;
-      const placed = await requests.shift()!;
-      mustBeginAt(placed, { position, replica, from });
-      const { bytes: { length }, count } = placed.batch;
-      yield placed;
+      const located = await requests.shift()!;
+      mustBeginAt(located, { position, replica, from });
+      const { bytes: { length }, count } = located.batch;
+      yield located;
       position += count;
       bytes += length;
       ahead = Math.ceil(Math.min((end - position) / count, (maxBytes - bytes) / length));
-      // Reads of the bucket have a read-ahead of their own.
+      // Bucket reads have their own read-ahead.
       if (from === BUCKET) ahead = Math.min(ahead, 1);
     }
   }
@@ -172,26 +172,28 @@ export class ReplicaCopier {
   #endCopy(replica: Replica, position: number): void {
     const { partition, segment } = replica;
     mustNotBeDeleted(this.#parts.metadata(), replica);
-    if (replica.isDeleted) throw new UnavailableError(`${partition}/${segment} was deleted here`);
+    if (replica.isDeleted) {
+      throw new UnavailableError(`the local replica of ${partition}/${segment} was deleted`);
+    }
     replica.emitSynced(position);
   }
 
   /**
-   * Appends at once, or throws at once. Resolves when the piece is durable. ⛔ Appends nothing beyond a seal that is known
-   * here: a second recovery may ask for more records.
+   * Appends or throws synchronously, and resolves when the chunk is durable. ⛔ Never appends beyond a known sealed
+   * length: a second recovery may request more records.
    */
-  #appendChunk(replica: Replica, placed: LocatedBatch, { from }: CopySource): Promise<unknown> {
-    const { partition, segment } = replica, { batch, position } = placed;
+  #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {
+    const { partition, segment } = replica, { batch, position } = located;
     if (position > replica.extent.end) {
-      throw new UnavailableError(`this node's disk took back a part of ${partition}/${segment}`);
+      throw new UnavailableError(`an earlier append to ${partition}/${segment} was rolled back`);
     }
     const metadata = this.#parts.metadata();
     mustNotBeDeleted(metadata, replica);
     const sealed = segmentWith(metadata, replica)?.length ?? null;
     if (sealed !== null && position + batch.count > sealed) {
-      throw new UnavailableError(`${partition}/${segment} is sealed at ${sealed} records already`);
+      throw new UnavailableError(`${partition}/${segment} is already sealed at ${sealed} records`);
     }
-    return replica.append(placed, { copiedFrom: from });
+    return replica.append(located, { copiedFrom: from });
   }
 
   /** Reads the next records for a replica. */
@@ -199,17 +201,17 @@ export class ReplicaCopier {
     { target, extent: { end: position } }: Replica,
     { corrupt, end, from, replacement }: CopySource,
   ): Promise<LocatedBatch> {
-    const readHere = async (log: Log, maxBytes: number) => ({
+    const readLocal = async (log: Log, maxBytes: number) => ({
       position,
       batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes),
     });
-    if (replacement) return await readHere(replacement, READ_BYTES_MAX);
+    if (replacement) return await readLocal(replacement, READ_BYTES_MAX);
     try {
       return await this.#parts.others.copy(from, { ...target, position, end });
     } catch (error) {
       if (!(error instanceof RemoteCorruptionError) || corrupt === undefined) throw error;
-      // As little as possible: the next frame may be corrupt here and good there.
-      return await readHere(corrupt, 1);
+      // Read as little as possible: the next frame may be corrupt locally and intact on the source node.
+      return await readLocal(corrupt, 1);
     }
   }
 
@@ -225,14 +227,14 @@ export class ReplicaCopier {
     if (isCorrupt) {
       await this.#makeReplacement(replacement, { ...source, corrupt: replica.log! });
       const { from } = source;
-      logger.log("warn", "a corrupt replica is copied anew", { partition, segment, from });
+      logger.log("warn", "replacing a corrupt replica", { partition, segment, from });
       await replica.discard();
     }
-    // Without a corrupt replica, an earlier process left the replacement: complete, or only begun.
+    // If the replica isn't corrupt, the replacement is left over from an earlier process, and may be incomplete.
     if (replacement.log && replacement.extent.end === source.end) {
       await this.copyUpTo(replica, { ...source, replacement: replacement.log });
       await replica.settle();
-      // ⛔ Read it back before the replacement is deleted.
+      // ⛔ Verify the copy by reading it back before the replacement is deleted.
       await replica.log!.syncToExtents();
       await digestOf(replica.log!, this.#parts.crc32c);
     }
@@ -251,35 +253,35 @@ export class ReplicaCopier {
       await sleep(clock, REPLACEMENT_RETRY_MS);
       throw error;
     }
-    // ⛔ Read it back even if there is nothing to compare it with: the corrupt replica is deleted next.
+    // ⛔ Read it back even if there is no digest to compare with: the corrupt replica is deleted next.
     const own = await digestOf(replacement.log!, crc32c);
     const theirs = await others.digest(source.from, replacement.target).catch((error) => {
-      // The other replica is corrupt too. Then the checksums of the copied frames must do.
+      // The source replica is also corrupt. Rely on the checksums of the copied frames.
       if (error instanceof RemoteCorruptionError) return null;
       throw error;
     });
     if (theirs === null || isSameDigest(theirs, own)) return;
     await replacement.discard();
-    throw new Error(`the new copy is not equal to the replica of node ${source.from}`);
+    throw new Error(`the new copy differs from the replica on node ${source.from}`);
   }
 }
 
 function mustBeginAt(
-  placed: LocatedBatch,
+  located: LocatedBatch,
   { from, position, replica }: { position: number; replica: Replica; from: number },
 ): void {
-  if (placed.position === position && placed.batch.count > 0) return;
+  if (located.position === position && located.batch.count > 0) return;
   const { partition, segment } = replica;
-  throw new Error(`node ${from} does not hold ${partition}/${segment} from ${position} on`);
+  throw new Error(`node ${from} has no records of ${partition}/${segment} at position ${position}`);
 }
 
-/** Returns the promise. Its rejection is not an unhandled one if nobody awaits it. */
+/** Suppresses the unhandled rejection of a promise that may never be awaited. */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   return promise;
 }
 
-/** The segment that has this log now. Not the one that had it before compaction, or that may get it. */
+/** Returns the target's segment, or `undefined` if the target is an earlier or later generation of it. */
 export function segmentWith(
   metadata: MetadataState,
   { generation = 0, partition, segment }: SegmentTarget,
@@ -289,48 +291,48 @@ export function segmentWith(
   return info?.generation === generation ? info : undefined;
 }
 
-/** A request that was delayed for long must not create a deleted segment again. */
+/** Throws if the segment was deleted, so that a delayed request can't recreate it. */
 export function mustNotBeDeleted(metadata: MetadataState, target: SegmentTarget): void {
   if (!metadata.isGone(target)) return;
   throw new UnavailableError(`${target.partition}/${target.segment} was trimmed or deleted`);
 }
 
 /**
- * Limits how this node copies pieces of sealed segments that it lacks, where nobody waits for them.
+ * Limits background copies of sealed segments. Called by `ReplicaCopier`.
  *
- * A node that was down for long may lack thousands. Requested all at once, they would fill the memory of both nodes,
- * and more than 64 MiB of them break the connection, again and again. And if this node's disk is full, every piece
- * would be sent only to be thrown away.
+ * After a long outage, a node may be missing thousands of chunks. Requesting all of them concurrently would exhaust the
+ * memory of both nodes, and more than 64 MiB in flight would repeatedly break the connection. On a full disk, every
+ * chunk would be transferred only to be discarded.
  */
 export class CopyLimiter {
   readonly #clock: Clock;
   readonly #turns: Semaphore;
-  /** When the next piece may try a full disk. `null` while there is room. */
+  /** When the next chunk may be tried on a full disk. `null` while the disk has free space. */
   #nextTryMs: number | null = null;
 
-  /** @param chunksMax Pieces that are copied at the same time. */
+  /** @param chunksMax Maximum number of chunks that are copied concurrently. */
   constructor(clock: Clock, chunksMax: number) {
     this.#clock = clock;
     this.#turns = new Semaphore(chunksMax);
   }
 
   /**
-   * Runs `copy`, which copies one piece, when it is its turn.
+   * Runs `copy`, which copies one chunk, when a permit is available.
    *
-   * @throws {DiskFullError} also without a try, if another piece has just found no room.
+   * @throws {DiskFullError} also without running `copy`, during the backoff after a full disk.
    */
   take(copy: () => Promise<void>): Promise<void> {
     return this.#turns.take(async () => {
-      const isTrial = this.#nextTryMs !== null;
-      if (isTrial) this.#mayTry();
+      const isProbe = this.#nextTryMs !== null;
+      if (isProbe) this.#mayTry();
       try {
         await copy();
         this.#nextTryMs = null;
       } catch (error) {
         if (error instanceof DiskFullError) this.#waitForDiskSpace();
-        // The piece didn't get to the disk, for example because no node has it. Let another one try next: this one
-        // might always be first.
-        else if (isTrial) this.#nextTryMs = this.#clock.nowMs();
+        // The chunk never reached the disk, for example because no node has it. End the backoff, or this chunk could
+        // starve the others.
+        else if (isProbe) this.#nextTryMs = this.#clock.nowMs();
         throw error;
       }
     });
@@ -338,9 +340,9 @@ export class CopyLimiter {
 
   #mayTry(): void {
     if (this.#clock.nowMs() < this.#nextTryMs!) {
-      throw new DiskFullError("There was no room on disk a moment ago.");
+      throw new DiskFullError("The disk was full at the last attempt.");
     }
-    // The other pieces wait for the result of this one.
+    // Block the other chunks until this attempt has a result.
     this.#waitForDiskSpace();
   }
 

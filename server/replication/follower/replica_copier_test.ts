@@ -3,7 +3,7 @@ import { DiskFullError } from "../../../storage/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { CopyLimiter } from "./replica_copier.ts";
 
-Deno.test("CopyLimiter lets one piece try a full disk now and then, for all of them", async () => {
+Deno.test("CopyLimiter periodically retries a full disk with a single chunk", async () => {
   const clock = new SimClock();
   const turns = new CopyLimiter(clock, 16);
   let isFull = true;
@@ -14,7 +14,7 @@ Deno.test("CopyLimiter lets one piece try a full disk now and then, for all of t
       turns.take(async () => {
         copies++;
         await clock.soon(() => {});
-        if (isFull) throw new DiskFullError("no room");
+        if (isFull) throw new DiskFullError("no diskSpace");
       }));
     const results = await Promise.allSettled(taken);
     return results.filter(({ status }) => status === "fulfilled").length;
@@ -29,13 +29,13 @@ Deno.test("CopyLimiter lets one piece try a full disk now and then, for all of t
   isFull = false;
   await clock.runFor(5000);
   assert.ok(await copyAll() > 0);
-  assert.equal(await copyAll(), 100, "after one has found room");
+  assert.equal(await copyAll(), 100, "after one has found diskSpace");
 });
 
-Deno.test("CopyLimiter lets another piece try a full disk if the first failed for another reason", async () => {
+Deno.test("CopyLimiter lets another chunk try a full disk if the first failed for another reason", async () => {
   const clock = new SimClock();
   const turns = new CopyLimiter(clock, 16);
-  await assert.rejects(turns.take(() => Promise.reject(new DiskFullError("no room"))));
+  await assert.rejects(turns.take(() => Promise.reject(new DiskFullError("no diskSpace"))));
   await clock.runFor(5000);
   await assert.rejects(turns.take(() => Promise.reject(new Error("nobody has it"))), /nobody/);
   await turns.take(() => Promise.resolve());

@@ -1,6 +1,6 @@
 /**
- * All replicas that this node holds and doesn't write, and the rules of spec/DESIGN.md §6 for them: who may append,
- * what a fence means, which replica is certain, and what happens after a seal.
+ * The follower side of replication: which leader may append, fencing, uncertain replicas, and truncating or completing
+ * replicas after a seal. See docs/internals/replication.md.
  *
  * @module
  */
@@ -51,68 +51,67 @@ import {
 import type { ReplicasParts } from "./replicas_parts.ts";
 import { UnregisteredCopies } from "./unregistered_copies.ts";
 
-/** Before a missing tail is requested again. A record that is corrupt on all replicas never arrives. */
+/** Backoff between requests for a missing tail. A record that is corrupt on all replicas is retried forever. */
 const COMPLETE_BACKOFF = new Backoff({ minMs: 200, maxMs: 5000 });
 
 /**
- * How long a probe waits for a node that was just started, milliseconds. Shorter than its caller does. Thousands of
- * writers may want this node back at the same time. If each of them had to ask again and again, the node would do
- * nothing but refuse them.
+ * How long a probe waits for this node to become ready, in milliseconds. It is shorter than the caller's timeout.
+ * Thousands of segment writers may probe a restarted node, which would be overloaded if all of them kept retrying.
  */
 const READY_WAIT_MS = 3000;
 
-/** Logs of trimmed segments and deleted topics are looked for at most so often, milliseconds. */
+/** Minimum interval between scans for the logs of deleted segments and topics, in milliseconds. */
 const REMOVAL_EVERY_MS = 250;
 
-/** Logs that are deleted at the same time. */
+/** Maximum number of logs that are deleted concurrently. */
 const DELETES_MAX = 256;
 
 /**
- * What a replica answers to its writer: how much it has, or that it doesn't follow this writer any more. `failed`: it could
- * not take the records, or didn't answer.
+ * A follower's response to the leader. `rejected`: it no longer follows this leader in the segment. `failed`: it could
+ * not append the records, or didn't respond.
  */
-export type ReplicateResponse = ReplicaExtent | "refused" | "failed";
+export type ReplicateResponse = ReplicaExtent | "rejected" | "failed";
 
-/** The segment that a message to a replica is for. */
+/** The segment that a replication request is for. */
 export interface StreamTarget extends PartitionKey {
   readonly segment: number;
 }
 
-/** Learns what became of a message to a replica. */
+/** Receives the response to a replication request. */
 export interface ReplicateListener {
-  onResponse(answer: ReplicateResponse): void;
+  onResponse(response: ReplicateResponse): void;
 }
 
-/** What a fenced replica answers to a recovery. */
+/** A fenced replica's response to a segment recovery. */
 export interface FenceResponse {
-  /** Durable records. */
+  /** Number of durable log records. */
   length: number;
-  /** Entries among them. */
+  /** Number of messages in those records. */
   entries: number;
   /** Payload bytes of the records. */
   bytes: number;
   /**
-   * ⛔ False if the replica may have forgotten acknowledged records or a fence. Then its records are used, but its
-   * answer doesn't count.
+   * ⛔ False if the replica may have lost acknowledged records or a fence. The recovery then uses its records, but
+   * doesn't count it toward the quorum.
    */
   isCertain: boolean;
   /** The shared cursor in the last control record, if there is one. */
   cursor: number | null;
-  /** Bytes of control records that `bytes` leaves out. */
+  /** Bytes of control records that are not included in `bytes`. */
   extraBytes: number;
-  /** Whether the segment has a table of producers. */
+  /** Whether the segment contains a producer table. */
   hasProducers: boolean;
-  /** The same for a record with the queues. */
+  /** Whether the segment contains a queue state record. */
   hasQueues: boolean;
-  /** As its last control record says, if `cursor` is known. */
+  /** `Control.listsFrom` of the last control record. Valid only if `cursor` is not `null`. */
   listsFrom: number | null;
-  /** What the last control record says of transactions, if there is one that can be read. */
+  /** The transaction state in the last control record, or `null` if there is no readable one. */
   transactions: TransactionSummary | null;
 }
 
-/** Records of a writer that wait for a replica. */
+/** A leader's append that is waiting to become durable on the local replica. */
 class StreamedAppend implements ExtentWaiter {
-  /** @param followed Has the replica as long as nothing has changed. */
+  /** @param followed The cache that held the replica when the append arrived. */
   constructor(
     readonly replicas: Replicas,
     readonly listener: ReplicateListener,
@@ -130,36 +129,36 @@ class StreamedAppend implements ExtentWaiter {
   }
 }
 
-/** One per node. */
+/** Owns all of the node's replicas except the open segments that it leads. Called by RPC handlers and `Segments`. */
 export class Replicas {
-  /** Reads for the copies that other nodes take from this one. */
-  readonly pieces: ChunkStreams;
+  /** Serves the chunks that other nodes copy from this node. */
+  readonly chunks: ChunkStreams;
   readonly #parts: ReplicasParts;
-  /** By log name: replicas of segments that aren't sealed, and of sealed ones that are being cut or completed. */
+  /** Active replicas by log name: open segments, and sealed segments that are being truncated or completed. */
   readonly #live: Map<string, Replica> = new Map();
-  /** See {@link #followedNow}, and what it was found with. */
+  /** The cache behind {@link #followedNow}, and the metadata version and fence count that it is valid for. */
   #followed: PartitionTable<Replica> = new PartitionTable();
   #metadataVersion: object | null = null;
   #fenceAdditions = 0;
   readonly #unregisteredCopies: UnregisteredCopies;
   readonly #copier: ReplicaCopier;
   readonly #digests: SharedDigests;
-  /** Partitions with deleted segments, whose replicas are deleted next. `null`: any partition. */
+  /** Partitions with deleted segments whose replicas the next scan deletes. `null` stands for all partitions. */
   readonly #shrunk: Set<string | null> = new Set();
   #removal: Promise<void> | null = null;
   #removedMs = -Infinity;
   /** Logs that are being deleted, by name. */
   readonly #deletions: Map<string, Promise<void>> = new Map();
-  /** ⛔ Before this, nothing is accepted and no answer is certain: this node may not know yet where it is uncertain. */
+  /** ⛔ Until the node has determined its uncertain segments, it accepts no appends and no replica is certain. */
   #isReady = false;
   readonly #ready = Promise.withResolvers<void>();
-  /** For probes: ends when this node is ready, or after {@link READY_WAIT_MS}. They share it. */
+  /** Shared by waiting probes. Resolves when the node is ready, or after {@link READY_WAIT_MS}. */
   #readyWait: Promise<void> | null = null;
-  /** Sealed segments whose alignment was started, with the replica set that they had then. */
+  /** Sealed segments whose alignment has started, with their replica set at that time. */
   readonly #seen: WeakMap<SegmentInfo, readonly number[]> = new WeakMap();
   #isStopped = false;
 
-  /** Its subjects are segments. */
+  /** Tracks failures per segment. */
   readonly #completionJob: BackgroundJob;
 
   constructor(parts: ReplicasParts) {
@@ -167,45 +166,45 @@ export class Replicas {
     this.#completionJob = parts.jobs.register({
       name: "replica-completion",
       impact: "a replica of a sealed segment is incomplete or corrupt",
-      advice: 'Start the nodes that are down. See "Damaged data" in OPERATIONS.md',
+      advice: "Start the nodes that are down. See docs/operating/runbooks/corrupt-data.md",
     });
     this.#copier = new ReplicaCopier(parts);
     this.#digests = new SharedDigests(parts);
-    this.pieces = new ChunkStreams({ crc32c: parts.crc32c, digests: this.#digests });
+    this.chunks = new ChunkStreams({ crc32c: parts.crc32c, digests: this.#digests });
     this.#unregisteredCopies = new UnregisteredCopies(
       parts.clock,
       parts.store.list().map(({ name }) => name),
     );
   }
 
-  /** Begins to accept records. The fences must know by now in which segments this node is uncertain. */
+  /** Starts accepting records. Call it only after the uncertain segments are recorded in `Fences`. */
   start(): void {
     this.#isReady = true;
     this.#ready.resolve();
   }
 
-  /** Whether this node is certain in the segment. `unknown` until it has found out. */
+  /** Whether the local replica of the segment is certain. Returns `unknown` before {@link start}. */
   certaintyOf(target: SegmentTarget): "certain" | "uncertain" | "unknown" {
     if (!this.#isReady) return "unknown";
     return this.#isCertain(target) ? "certain" : "uncertain";
   }
 
-  /** How many replicas are on this node's disk. */
+  /** Number of replicas on the local disk. */
   get heldCount(): number {
     let count = 0;
     for (const { name } of this.#parts.store.list()) if (isSegmentLogName(name)) count++;
     return count;
   }
 
-  /** Ends the completion of sealed replicas. */
+  /** Stops retrying the completion of sealed replicas. */
   stop(): void {
     this.#isStopped = true;
   }
 
   /**
-   * Appends for the segment's writer. ⛔ Answers "refused" unless `from` leads the segment, the segment is open as far
-   * as this node knows, and this node has neither fenced it nor is uncertain in it. All of this is checked again when
-   * the batch is durable. The listener is called once, maybe at once, or in the middle of the store's work.
+   * Handles a leader's append. ⛔ Responds "rejected" unless `from` leads the segment, the segment is open in local
+   * metadata, and the replica is neither fenced nor uncertain. These conditions are checked again when the batch is
+   * durable. The listener is called once, possibly synchronously or inside a log store operation.
    */
   append(
     from: number,
@@ -220,13 +219,13 @@ export class Replicas {
         replica.log?.certain === true;
       if (!isKnown) {
         const target = { partition: partitionName(to.topic, to.index), segment: to.segment };
-        if (!this.#mayFollow(from, target)) return listener.onResponse("refused");
+        if (!this.#mayFollow(from, target)) return listener.onResponse("rejected");
         followed.set(to, replica = this.#replicaOf(target));
         replica.leader = from;
       }
       replica!.learnCommitted(streamed);
       const append = new StreamedAppend(this, listener, replica!, from, followed);
-      // A message without records only tells how much is committed.
+      // An empty batch only propagates the high watermark.
       if (streamed.batch.count === 0) append.resolve(replica!.extent);
       else replica!.appendFor(append, streamed);
     } catch {
@@ -235,8 +234,9 @@ export class Replicas {
   }
 
   /**
-   * By partition: replicas for which {@link #mayFollow} was true. To ask that twice for each append would cost more than all
-   * the rest. ⛔ It is another table after each change of metadata or of the fences. Besides these, only a log's certainty counts.
+   * Returns the cache, by partition, of replicas that have passed {@link #mayFollow}. Running that check twice per
+   * append would dominate its cost. ⛔ Every change to metadata or fences replaces the cache. The only other input to
+   * the check is `Log.certain`, which callers must test.
    */
   #followedNow(): PartitionTable<Replica> {
     const { version } = this.#parts.metadata(), { additions } = this.#parts.fences;
@@ -248,14 +248,14 @@ export class Replicas {
     return this.#followed = new PartitionTable();
   }
 
-  /** For its appends. ⛔ Checks again when the records are durable: a fence may have come meanwhile. */
+  /** Called when an append is durable. ⛔ Repeats the checks, since the segment may have been fenced meanwhile. */
   responseTo(
     { followed, from, replica }: StreamedAppend,
     extent: ReplicaExtent,
   ): ReplicateResponse {
     try {
       const isKnown = followed === this.#followedNow() && replica.log?.certain === true;
-      if (!isKnown && !this.#mayFollow(from, replica)) return "refused";
+      if (!isKnown && !this.#mayFollow(from, replica)) return "rejected";
     } catch {
       return "failed";
     }
@@ -263,35 +263,35 @@ export class Replicas {
     return extent;
   }
 
-  /** How many entries of an open segment may be read here: those that its writer has told are committed. */
+  /** Number of messages of an open segment that are readable locally: those that the leader reported as committed. */
   committedMessageCount(target: SegmentTarget): number {
     const name = logNameOf(target);
     return this.#live.get(name)?.committedMessageCount ?? 0;
   }
 
-  /** What the writer has told with that; `null`: nothing. */
+  /** The transaction state that the leader sent with that count, or `null` if none has arrived. */
   transactionsOf(target: SegmentTarget): TransactionSummary | null {
     return this.#live.get(logNameOf(target))?.transactions ?? null;
   }
 
-  /** The extent of the replica, for a writer that begins to stream. */
+  /** Returns the replica's extent to a leader that is starting a stream. */
   async probe(from: number, target: SegmentTarget): Promise<ReplicateResponse> {
     if (!this.#isReady) await this.#waitUntilReady();
-    if (!this.#mayFollow(from, target)) return "refused";
+    if (!this.#mayFollow(from, target)) return "rejected";
     const replica = this.#replicaOf(target);
     const extent = await replica.settle();
-    // ⛔ A fence may have come meanwhile.
-    if (!this.#mayFollow(from, target)) return "refused";
+    // ⛔ The segment may have been fenced during the sync.
+    if (!this.#mayFollow(from, target)) return "rejected";
     replica.emitAcknowledged(extent.durable);
     return extent;
   }
 
   /**
-   * ⛔ Fences the segment forever, durably, and then answers how much the replica has. It answers only once it knows
-   * whether it is certain. If all replicas answered "uncertain" while they were still finding out, the recovery would
-   * take that as final.
+   * ⛔ Fences the segment permanently and durably, then returns the replica's state. It responds only once the node has
+   * determined whether the replica is certain. If all replicas responded "uncertain" during startup, the recovery would
+   * treat that as final.
    *
-   * @throws {UnavailableError} until then.
+   * @throws {UnavailableError} before {@link start}.
    */
   async fence(target: SegmentTarget): Promise<FenceResponse> {
     mustNotBeDeleted(this.#parts.metadata(), target);
@@ -301,17 +301,17 @@ export class Replicas {
     const replica = this.#replicaOf(target);
     const emit = emitterOf(this.#parts.events, target);
     emit?.({ kind: "fence" });
-    const answered = replica.repair(async () => {
+    const responded = replica.repair(async () => {
       const { durable } = await replica.settle();
       const { log } = replica;
       const control = await lastControlOf(log);
       mustNotBeDeleted(this.#parts.metadata(), target);
       if (!this.#isReady) {
-        throw new UnavailableError("this node is still finding out what it may lack");
+        throw new UnavailableError("replica recovery is in progress; retry");
       }
-      // If a control record can't be read here, another replica may know what it says.
+      // If the control record is unreadable locally, it may still be readable on another replica.
       const mayHaveAny = log !== undefined && log.endPosition > log.endOffset;
-      const answer = {
+      const response = {
         length: durable,
         entries: replica.entries,
         bytes: (log?.payloadBytes ?? 0) - (control?.extraBytes ?? 0),
@@ -325,40 +325,40 @@ export class Replicas {
       };
       emit?.({
         kind: "handleFence",
-        length: answer.length,
-        entries: answer.entries,
-        isCertain: answer.isCertain,
-        cursor: answer.cursor,
+        length: response.length,
+        entries: response.entries,
+        isCertain: response.isCertain,
+        cursor: response.cursor,
       });
-      return answer;
+      return response;
     });
-    return await answered.finally(() => this.#maybeAlignWithSeal(target));
+    return await responded.finally(() => this.#maybeAlignWithSeal(target));
   }
 
-  /** Copies what a replica lacks, up to `end`, from another node: for a recovery (step 4), or compaction. */
+  /** Copies missing records up to `end` from another node, for a segment recovery (step 4) or for compaction. */
   complete(target: SegmentTarget, options: { from: number; end: number }): Promise<void> {
     return this.#copyTo(target, async (replica) => {
       const isSealed = this.#infoOf(target)?.length === options.end;
       if (isSealed) return this.#copier.complete(replica, options);
       if (target.generation) {
-        // ⛔ Clients need the room more than compaction does, so never with the store's reserve.
+        // ⛔ Clients have priority over compaction, so this copy never uses the log store's reserved space.
         await this.#parts.mustHaveSpaceForRewrite?.(target.partition);
         return this.#copier.copyUpTo(replica, options);
       }
-      // Until the segment is sealed, its partition takes no appends, gives readers nothing, and can't be trimmed.
+      // Until the segment is sealed, its partition can't be written, read or trimmed.
       this.#parts.urgent?.add(logNameOf(target));
       return this.#copier.copyUpTo(replica, options).catch((error) => {
         if (!(error instanceof DiskFullError)) throw error;
-        return this.#copier.copyUpTo(replica, options); // now with the store's reserve
+        return this.#copier.copyUpTo(replica, options); // retry with the reserved space
       });
     });
   }
 
-  /** Copies the next slice of a sealed segment, for a repair or a move. This node may not know the seal yet. */
+  /** Copies the next slice of a sealed segment, for a repair or a replica move. Local metadata may lack the seal. */
   copySlice(target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
     return this.#copyTo(target, async (replica) => {
-      // An old replica that others had replaced was never aligned with the seal. A corrupt frame, or records after the
-      // sealed length, would make every comparison fail.
+      // A stale replica that was removed from the replica set was never aligned with the seal. A corrupt frame, or
+      // records beyond the sealed length, would fail every digest comparison.
       if (this.#infoOf(target)?.length === slice.end) await this.#copier.prepare(replica, slice);
       return this.#copier.copySlice(replica, slice);
     });
@@ -373,7 +373,7 @@ export class Replicas {
     mustNotBeDeleted(this.#parts.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
     try {
-      await this.#deletions.get(name)?.catch(() => {}); // a log that is being deleted takes no copy
+      await this.#deletions.get(name)?.catch(() => {}); // don't copy into a log that is being deleted
       const replica = this.#replicaOf(target);
       return await replica.repair(() => copy(replica));
     } finally {
@@ -384,8 +384,9 @@ export class Replicas {
   }
 
   /**
-   * A segment changed; `null`: any of them may have. Cuts or completes the replicas of segments that are sealed now. A
-   * segment that is missing was dropped without entries, and its replica is deleted.
+   * Handles a metadata change of one segment, or of any segment if `segment` is `null`. Truncates or completes the
+   * replicas of sealed segments. A segment that is missing from metadata was dropped as empty, so its replica is
+   * deleted.
    */
   partitionChanged(partition: PartitionInfo, segment: number | null): void {
     if (segment === null) {
@@ -394,13 +395,13 @@ export class Replicas {
     }
     const info = segmentOf(partition, segment);
     if (info) this.#inspect(partition, info);
-    // ⛔ A node that replays a fold may hold the segment again by now. Only `collectGarbage` deletes such a log.
+    // ⛔ A node that replays a fold may have a replica of the segment again. Only `collectGarbage` deletes such a log.
     else if (foldedRangeOf(partition, segment) === undefined) {
       this.#deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
     }
   }
 
-  /** This node's replica may have changed after its seal. Aligns it again. */
+  /** Aligns the local replica again, because it may have changed after the seal. */
   recheck(partition: PartitionInfo, segment: number): void {
     const info = segmentOf(partition, segment);
     if (!info) return;
@@ -420,21 +421,21 @@ export class Replicas {
     }
   }
 
-  /** Whether the log has exactly the sealed length, and nothing works on it. */
+  /** Whether the log is intact, has exactly the sealed length, and is not in use. */
   #isAligned(name: string, info: SegmentInfo): boolean {
     const held = this.#parts.store.get(name);
-    // ⛔ Durable records only: a disk that hung when this node's own writer was cut short may still take the others back.
-    const isWhole = (held?.endPosition ?? 0) === info.length &&
+    // ⛔ Count only durable records. After an early seal, a stalled disk may still roll back the remainder.
+    const isComplete = (held?.endPosition ?? 0) === info.length &&
       (held?.durablePosition ?? 0) === info.length && !held?.damage.length;
-    return isWhole && !this.#live.has(name);
+    return isComplete && !this.#live.has(name);
   }
 
   /**
-   * Segments of the partition, or with `null` of any partition, were deleted. Deletes their replicas, even while they
-   * are being copied. An old view of metadata does no harm here: a deleted segment never returns.
+   * Deletes the replicas of a partition's deleted segments (`null`: of all partitions), even during a copy. Stale
+   * metadata is safe here, because a deleted segment is never recreated.
    *
-   * All calls of one turn look at the node's logs once. Thousands of topics may be deleted together, and a look for each
-   * of them would take so long that others take this node for dead.
+   * Concurrent calls share one scan of the node's logs. Thousands of topics may be deleted together, and one scan per
+   * topic would block the node until its peers declare it down.
    */
   segmentsRemoved(partition: string | null): Promise<void> {
     this.#shrunk.add(partition);
@@ -447,11 +448,11 @@ export class Replicas {
     });
   }
 
-  /** Whoever deletes thousands of topics would wait for the list of all logs each time. */
+  /** Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for a full scan. */
   async #removalTurn(): Promise<void> {
     const { clock } = this.#parts;
-    const restMs = this.#removedMs + REMOVAL_EVERY_MS - clock.nowMs();
-    if (restMs > 0) await sleep(clock, restMs);
+    const delayMs = this.#removedMs + REMOVAL_EVERY_MS - clock.nowMs();
+    if (delayMs > 0) await sleep(clock, delayMs);
     this.#removedMs = clock.nowMs();
   }
 
@@ -464,21 +465,21 @@ export class Replicas {
     });
   }
 
-  /** `partition`: for the log; `null`: these are logs of several ones. */
+  /** @param partition Used only for logging. `null` if the logs belong to several partitions. */
   async #deleteObsolete(names: readonly string[], partition: string | null): Promise<void> {
     const { isDeleteDeferred, logger, store } = this.#parts;
     for (const name of names) this.#live.delete(name);
     const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred?.(name));
     try {
-      // Deletions at the same time share syncs.
+      // Concurrent deletions share syncs.
       for (let i = 0; i < held.length; i += DELETES_MAX) {
         await Promise.all(held.slice(i, i + DELETES_MAX).map((name) => this.#delete(name)));
       }
     } catch (error) {
-      // For this process the refused logs are gone. The next commit cycle that finds room makes that durable. After a
-      // crash before that they are back. They are deleted at the start, or when the partition is trimmed again, and so
-      // are the logs that weren't tried.
-      logger.log("warn", "can't delete trimmed segments yet", {
+      // This process already treats the failed deletions as done, and the next commit cycle with free space makes them
+      // durable. If the node crashes first, the logs reappear. They are then deleted at startup or at the partition's
+      // next trim, like the logs that this loop didn't reach.
+      logger.log("warn", "failed to delete obsolete segments; will retry", {
         partition,
         reason: (error as Error).message,
       });
@@ -486,15 +487,15 @@ export class Replicas {
   }
 
   /**
-   * The digest of this node's replica of a sealed segment, to compare it with others. ⛔ Its records are durable before
-   * this resolves: because of this answer another node may drop its replica, or replace it. ⛔ They are read from the
-   * log's extents. The journal's copy in memory says nothing about the frames that are written later.
+   * Returns the digest of the local replica of a sealed segment. ⛔ The records are durable before this resolves,
+   * because another node may drop or replace its replica based on the result. ⛔ They are read from the log's extents:
+   * the journal's in-memory copy doesn't verify the frames that are written later.
    */
   async digest(target: SegmentTarget): Promise<Digest> {
     const log = this.#parts.store.get(logNameOf(target));
     if (log === undefined) return { length: 0, entries: 0, checksum: 0 };
     await log.syncToExtents().catch((error) => {
-      // A registered replica on a full disk still answers. Tiered storage needs that to free the disk.
+      // A registered replica responds even on a full disk. Tiered storage needs its digest to free the disk.
       const { metadata, nodeId } = this.#parts;
       const isRegistered = segmentWith(metadata(), target)?.replicas.includes(nodeId);
       if (!(error instanceof DiskFullError) || !isRegistered) throw error;
@@ -505,17 +506,17 @@ export class Replicas {
   }
 
   /**
-   * Deletes replicas that metadata no longer assigns to this node, and fences that nobody needs. ⛔ Refresh metadata right
-   * before the call: an old view may not know yet that this node was given a segment.
+   * Deletes replicas that metadata no longer assigns to this node, and obsolete fences. ⛔ Refresh metadata immediately
+   * before the call: stale metadata may lack a new assignment.
    *
-   * Others have their turn meanwhile. ⛔ What this node is given after the refresh was copied to it within the last minute,
-   * and only the beginning of this call forgets such copies.
+   * The scan yields to the event loop. ⛔ A replica that is assigned after the refresh was copied within the last
+   * minute, so it is protected as an unregistered copy. That protection expires only at the start of this call.
    */
   async collectGarbage(): Promise<void> {
     const { clock, store } = this.#parts;
     this.#unregisteredCopies.expire();
-    // Nothing else removes these from `#live`: copies that were never registered, and replicas without a log that a
-    // late fence has created.
+    // Only this loop removes two kinds of entries from `#live`: copies that were never registered, and replicas without
+    // a log that a late fence created.
     await clock.turns.forEach(this.#live, ([name, target]) => {
       const isUnneeded = this.#isHeldByOthers(target) && !this.#unregisteredCopies.has(name);
       if (isUnneeded || this.#parts.metadata().isGone(target)) this.#live.delete(name);
@@ -524,13 +525,13 @@ export class Replicas {
       store.list(),
       ({ name }) => this.#isUnneeded(name) ? this.#deleteUnneeded(name) : undefined,
     );
-    // Before, the fences are renewed for another reason: see `settleUncertain`.
+    // Until the node is ready, `settleUncertain` rewrites the fences.
     if (this.#isReady) await this.#parts.fences.shrink(this.#parts.isEnded);
   }
 
   #isUnneeded(name: string): boolean {
     const replaced = replicaOfReplacement(name);
-    // Nobody works on the replacement any more, or its segment went to other nodes.
+    // The replacement is abandoned, or its segment has moved to other nodes.
     if (replaced !== null) return !this.#live.has(replaced);
     const target = parseSegmentLogName(name);
     if (target === null) return false;
@@ -541,19 +542,19 @@ export class Replicas {
 
   async #deleteUnneeded(name: string): Promise<void> {
     const { logger, metadata, store } = this.#parts;
-    if (store.get(name) === undefined) return; // somebody else has deleted it meanwhile
+    if (store.get(name) === undefined) return; // deleted concurrently
     const target = parseSegmentLogName(name);
     if (target === null) return await store.delete(name);
     const isGone = metadata().isGone(target);
     await this.#delete(name);
-    if (!isGone) logger.log("info", "deleted a replica that others hold now", { ...target });
+    if (!isGone) logger.log("info", "deleted a replica that is no longer assigned", { ...target });
   }
 
   /** Whether a sealed segment is assigned to other nodes, or only to the bucket. */
   #isHeldByOthers(target: SegmentTarget): boolean {
     const partition = this.#parts.metadata().partitions.get(target.partition);
     if (partition !== undefined && foldedRangeOf(partition, target.segment) !== undefined) {
-      // A later generation is from a compaction that began after an unfold.
+      // A later generation belongs to a compaction run that started after an unfold.
       return (target.generation ?? 0) <= partition.compaction.generation;
     }
     const info = this.#infoOf(target);
@@ -579,8 +580,8 @@ export class Replicas {
   }
 
   /**
-   * Called regularly: replaces corrupt replicas. If a read finds a corrupt frame long after the seal, no change of
-   * metadata would start this.
+   * Replaces corrupt replicas. Called periodically, because no metadata change triggers the repair when a read finds a
+   * corrupt frame long after the seal.
    */
   async repairCorrupt(): Promise<void> {
     const { clock, store } = this.#parts;
@@ -591,8 +592,8 @@ export class Replicas {
   }
 
   /**
-   * Called regularly: tells the store which replicas are whole and sealed, so that they leave its memory and its
-   * checkpoints. This also finds those that a repair, compaction or an earlier process has written.
+   * Seals the logs of complete replicas in the log store, which removes them from its memory and checkpoints. Called
+   * periodically, so it also covers logs written by repair, compaction or an earlier process.
    */
   async sealCompleteLogs(): Promise<void> {
     const { clock, nodeId, store } = this.#parts;
@@ -604,14 +605,14 @@ export class Replicas {
     });
   }
 
-  /** Called also after a late fence or copy. Otherwise its replica would stay in `#live`, and would not be repaired. */
+  /** Also called after a late fence or copy. Otherwise the replica would stay in `#live` and never be repaired. */
   #maybeAlignWithSeal(target: SegmentTarget): void {
     const info = this.#infoOf(target);
     const isHeld = info?.replicas.includes(this.#parts.nodeId);
     if (isHeld && info!.count !== null) this.#alignWithSeal(target, info!);
   }
 
-  /** Brings a replica of a sealed segment to exactly its sealed length. Tries until that is done, or the node stops. */
+  /** Truncates or completes a replica to its sealed length. Retries until it succeeds or the node stops. */
   async #alignWithSeal(
     target: SegmentTarget,
     info: SegmentInfo,
@@ -620,8 +621,8 @@ export class Replicas {
     const name = logNameOf(target);
     if (this.#isAligned(name, info)) return;
     const replica = this.#replicaOf(target);
-    // Mostly there is nothing to do. After a failover that is so for thousands of segments.
-    if (replica.isWhole(info.length!)) {
+    // Fast path: most replicas are already complete, and a failover can seal thousands of segments.
+    if (replica.isComplete(info.length!)) {
       replica.emitSynced(info.length!);
       this.#live.delete(name);
       return;
@@ -629,12 +630,12 @@ export class Replicas {
     const others = info.replicas.filter((id) => id !== nodeId);
     if (this.#parts.storedLogs?.(target)) others.push(BUCKET);
     const job = this.#completionJob, subject = segmentSubject(target);
-    // Stop when another object, or none, stands in `#live`: then the segment went to other nodes.
+    // Stop if the replica is removed from `#live` or replaced there: the segment has moved to other nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
       try {
         await replica.repair(async () => {
           const from = others[attempt % others.length];
-          if (from === undefined) await replica.cut(info.length!);
+          if (from === undefined) await replica.truncate(info.length!);
           else {await this.#copier.complete(replica, {
               from,
               end: info.length!,
@@ -642,10 +643,10 @@ export class Replicas {
             });}
         });
         if (replica.extent.end > info.length!) {
-          throw new Error("its writer appended until just now");
+          throw new Error("the segment writer appended during the truncation");
         }
         if (others.length === 0 && replica.log === undefined && !replica.isDeleted) {
-          throw new Error("this node had the only replica, and has lost it");
+          throw new Error("the only replica was on this node and is lost");
         }
         if (this.#live.get(name) === replica) this.#live.delete(name);
         return job.succeeded(subject);
@@ -658,18 +659,18 @@ export class Replicas {
   }
 
   /**
-   * ⛔ Whether the replica takes records from that node, and acknowledges them.
+   * ⛔ Whether the replica may accept and acknowledge records from node `from`.
    *
-   * @throws {UnavailableError} while this can't be decided. A "refused" answer would make the writer seal the segment,
-   * so that this replica can follow again in the next one. But a node that doesn't know the segment yet, or whether it
-   * is certain, could not follow there either.
+   * @throws {UnavailableError} if that can't be decided yet. A "rejected" response would make the leader seal the
+   * segment, so that this node can follow the next one. That doesn't help a node that has stale metadata or isn't
+   * ready.
    */
   #mayFollow(from: number, target: SegmentTarget): boolean {
     const name = logNameOf(target);
     const { fences, metadata, nodeId } = this.#parts;
     const following = followingOf(metadata(), { from, nodeId, target });
     if (!this.#isReady || following === "unknown") {
-      throw new UnavailableError(`node ${nodeId} can't take part in ${target.partition} yet`);
+      throw new UnavailableError(`node ${nodeId} is not ready to replicate ${target.partition}`);
     }
     return following === "follows" && this.#isCertain(target, name) && !fences.has(target, name);
   }
@@ -696,25 +697,25 @@ export class Replicas {
     const durability = this.#parts.metadata().partitions.get(target.partition)?.topic.durability ??
       null;
     const emit = emitterOf(this.#parts.events, target);
-    const { room, store } = this.#parts;
-    const replica = new Replica(store, { ...target, durability, emit, room });
+    const { diskSpace, store } = this.#parts;
+    const replica = new Replica(store, { ...target, durability, emit, diskSpace });
     this.#live.set(name, replica);
     return replica;
   }
 }
 
 /**
- * `never`: not in this segment, whatever happens. `unknown`: this node's metadata doesn't have the segment yet. A full
- * disk can delay that for long.
+ * `never`: the node can never follow this leader in this segment. `unknown`: local metadata doesn't have the segment
+ * yet. A full disk can delay metadata for a long time.
  */
 type Following = "follows" | "never" | "unknown";
 
 /**
- * Decides whether a replica follows the node that streams to it, by this node's metadata. Pure.
+ * Decides from local metadata whether a replica follows the sending node. Pure.
  *
- * ⛔ A removed node never follows. A seal that was already proposed may give it another segment, and it takes a moment
- * to stop. What it acknowledged would be gone with it, and a new disk with the same node id would be certain that it
- * has nothing.
+ * ⛔ A removed node never follows. A seal that was already proposed may assign it another segment before it stops. The
+ * records that it acknowledged would be lost with it, and a new disk with the same node id would count as a certain,
+ * empty replica.
  */
 function followingOf(
   state: MetadataState,

@@ -18,23 +18,23 @@ import type {
 import type { Fences } from "./fences.ts";
 import type { LocatedBatch } from "./replica.ts";
 
-/** The replicas on other nodes. */
+/** RPC client for the replicas on other nodes. */
 export interface OtherReplicas {
   /**
-   * Reads records from a position on. With `piece` it reads that piece of a stream which begins there
-   * (`chunk_streams.ts`).
+   * Reads records starting at `position`. If `chunk` is set, reads the chunk with that index of the stream that starts
+   * at `position` (`chunk_streams.ts`).
    *
    * @throws {RemoteCorruptionError}
    */
   copy(
     node: number,
-    place: SegmentTarget & { position: number; end: number; piece?: number },
+    place: SegmentTarget & { position: number; end: number; chunk?: number },
   ): Promise<LocatedBatch>;
   /** @throws {RemoteCorruptionError} */
   digest(node: number, target: SegmentTarget): Promise<Digest>;
 }
 
-/** What the replicas of one node share. */
+/** Dependencies of `Replicas`. */
 export interface ReplicasParts {
   random: Random;
   jobs: BackgroundJobs;
@@ -42,24 +42,24 @@ export interface ReplicasParts {
   store: LogStore;
   fences: Fences;
   metadata: () => MetadataState;
-  /** Whether no node will ever follow a writer of the segment again, as every later process of this node knows, too. */
+  /** Whether the segment can never accept a leader's appends again. A true result must also hold after a restart. */
   isEnded: (target: SegmentTarget) => boolean;
   others: OtherReplicas;
   /** Absent on a node without a bucket. */
   storedLogs?: StoredLogs | undefined;
   crc32c: Crc32c;
-  /** ⛔ Called at once, before the fence is durable: this node's own writer of the segment must stop. */
+  /** ⛔ Called synchronously, before the fence is durable. It must stop the local writer of the segment. */
   onFenced: (partition: string, segment: number) => void;
-  room: Pick<DiskSpace, "refused">;
-  /** Rejects if the disk has too little room for more of a log that compaction writes. */
+  diskSpace: Pick<DiskSpace, "rejectedLocally">;
+  /** Rejects if there is not enough free space to extend a compacted segment. */
   mustHaveSpaceForRewrite?: (partition: string) => Promise<void>;
-  /** Measures this node's volume. Default, and `null`: it has enough space. */
+  /** Measures the local volume. If absent, or if it returns `null`, free space is assumed to be sufficient. */
   measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
-  /** Memory for the pieces in flight. Default: the share `copies` of the default budget. */
+  /** Memory for chunks in flight. Default: the `copies` memory share of the default budget. */
   copyBytesMax?: number;
-  /** Whether a log that is gone stays a little longer. Whoever says so calls `segmentsRemoved()` later. */
+  /** Whether deletion of an obsolete log is deferred. If so, the provider must call `segmentsRemoved()` later. */
   isDeleteDeferred?: (name: string) => boolean;
-  /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
+  /** Names of logs that may use the reserved space on a full disk, because a recovery is waiting for their tails. */
   urgent?: Set<string>;
   clock: Clock;
   logger: Logger;

@@ -12,7 +12,7 @@ import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/m
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
 import type { OtherReplicas } from "./replicas_parts.ts";
 
-/** An answer usually has up to one MiB. A connection on which 64 MiB wait is closed. */
+/** A response usually has up to 1 MiB. A connection with 64 MiB queued is closed. */
 const COPIES_MAX = 32;
 
 /** Partitions that each have a sealed segment on nodes 1 and 2. */
@@ -25,7 +25,7 @@ function sealedPartitions(partitions: number, count: number): MetadataState {
   );
 }
 
-/** Node 2, which copies the records that it lacks with `copy`. */
+/** Node 2, which copies its missing records with `copy`. */
 async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
   const clock = new RealClock();
   const drive = newDrive({ seed: 7 });
@@ -42,7 +42,7 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
     others: { copy, digest: (_node, { partition }) => Promise.resolve(digests.get(partition)!) },
     crc32c: crc32cByTables,
     onFenced: () => {},
-    room: { refused: async () => {} },
+    diskSpace: { rejectedLocally: async () => {} },
     clock,
     logger: silentLogger,
   });
@@ -60,7 +60,7 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
 
 const turn = () => new Promise((resolve) => setTimeout(resolve, 1));
 
-Deno.test("Replicas copies what a node missed a few pieces at a time", async () => {
+Deno.test("Replicas limits the concurrent chunks when a node catches up", async () => {
   let copies = 0, copiesMax = 0;
   await holderOf(sealedPartitions(200, 1), async (_from, { position }) => {
     copiesMax = Math.max(copiesMax, ++copies);
@@ -71,7 +71,7 @@ Deno.test("Replicas copies what a node missed a few pieces at a time", async () 
   assert.ok(copiesMax <= COPIES_MAX, `${copiesMax} at a time`);
 });
 
-Deno.test("Replicas replaces corrupt replicas one at a time, since each needs its space twice", async () => {
+Deno.test("Replicas replaces corrupt replicas one at a time, since each needs twice its space", async () => {
   const state = sealedPartitions(5, 3);
   const entryOf = (partition: string, position: number) =>
     new TextEncoder().encode(`${partition} ${position}`.padEnd(300_000));

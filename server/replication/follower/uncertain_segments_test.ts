@@ -6,7 +6,7 @@ import { MetadataState } from "../../metadata/mod.ts";
 import { settleUncertain, uncertainSegments } from "./fences.ts";
 import { creation } from "../../../tests/helpers/metadata/mod.ts";
 
-Deno.test("uncertainSegments() returns the segments of which the node may have lost something", () => {
+Deno.test("uncertainSegments() returns the segments in which the node may have lost data", () => {
   const state = new MetadataState();
   const create = (partition: string, durability: Durability | null, replicas: number[]) =>
     state.apply(creation(replicas, { topic: partition, durability }), []);
@@ -23,11 +23,11 @@ Deno.test("uncertainSegments() returns the segments of which the node may have l
   assert.deepEqual(
     namesOf(false, false, true),
     ["usual", "synced", "fast"],
-    "it may have forgotten a fence",
+    "it may have lost a fence",
   );
 });
 
-Deno.test("settleUncertain() asks until the cluster answers, and writes the uncertain segments down", async () => {
+Deno.test("settleUncertain() retries until the cluster responds, and persists the uncertain segments", async () => {
   const clock = new SimClock();
   const state = new MetadataState();
   let refusals = 2, renewals = 0, complaints = 0;

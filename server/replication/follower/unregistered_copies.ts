@@ -8,38 +8,38 @@ import type { Clock } from "../../../world/mod.ts";
 import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
- * How long a copy that metadata doesn't assign to this node is kept, milliseconds. By then the repair has compared and registered it, or has given up. If
- * it were deleted earlier, metadata could name a replica that is gone.
+ * How long an unregistered copy is retained, in milliseconds. By then the repair has either verified and registered it,
+ * or failed. If it were deleted earlier, metadata could list a replica that doesn't exist.
  */
-const KEPT_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
+const RETENTION_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
 
 /**
- * Remembers copies of sealed segments that metadata doesn't assign to this node yet: their logs must not be deleted as
- * garbage. A repair may have asked for them, and may be about to register them.
+ * Tracks copies of sealed segments that metadata doesn't assign to this node yet. `Replicas` excludes them from garbage
+ * collection, because a repair may be about to register them.
  */
 export class UnregisteredCopies {
   readonly #clock: Pick<Clock, "nowMs">;
-  /** For each log: how many calls copy to it now, and until when it is kept after the last of them. */
+  /** By log name: the number of copies in progress, and the expiry time after the last one has finished. */
   readonly #copies: Map<string, { running: number; untilMs: number }> = new Map();
   /** ⛔ All logs of the previous process: any of them may be a copy that is about to be registered. */
   #old: ReadonlySet<string>;
   readonly #oldUntilMs: number;
 
-  /** `held`: the names of all logs that the previous process has left. */
+  /** @param held The names of all logs that exist at startup. */
   constructor(clock: Pick<Clock, "nowMs">, held: Iterable<string>) {
     this.#clock = clock;
     this.#old = new Set(held);
-    this.#oldUntilMs = clock.nowMs() + KEPT_MS;
+    this.#oldUntilMs = clock.nowMs() + RETENTION_MS;
   }
 
-  /** Call this before copying. Call the returned function after it. */
+  /** Protects a log during a copy. Call the returned function when the copy has finished. */
   begin(name: string): () => void {
     const copy = this.#copies.get(name) ?? { running: 0, untilMs: 0 };
     this.#copies.set(name, copy);
     copy.running++;
     return () => {
       copy.running--;
-      copy.untilMs = this.#clock.nowMs() + KEPT_MS;
+      copy.untilMs = this.#clock.nowMs() + RETENTION_MS;
     };
   }
 
@@ -47,7 +47,7 @@ export class UnregisteredCopies {
     return this.#copies.has(name) || this.#old.has(name);
   }
 
-  /** Forgets the copies whose time is over. */
+  /** Removes expired entries. */
   expire(): void {
     const nowMs = this.#clock.nowMs();
     for (const [name, { running, untilMs }] of this.#copies) {

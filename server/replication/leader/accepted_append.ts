@@ -1,5 +1,5 @@
 /**
- * An append between the moment when a segment's writer accepts it, and its answer.
+ * The state of an append from its acceptance by the segment writer until its completion.
  *
  * @module
  */
@@ -8,31 +8,31 @@ import type { AppendWaiter, RecordBatch } from "../../../storage/mod.ts";
 import { type Control, NO_CONTROL } from "../segment/mod.ts";
 import type { AppendEnd } from "./commit_tracker.ts";
 
-/** Learns what this node's own disk has done. */
+/** Receives the outcome of the local write. */
 interface AppendOwner {
   onWritten(append: AcceptedAppend): void;
   onNotWritten(append: AcceptedAppend, error: Error): void;
 }
 
-/** An append that is on its way to the disks of this node and others. It waits for this node's log. */
+/** An append in flight to the local and remote replicas. It is also the callback for the local log. */
 export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   readonly entries: number;
-  /** It has messages, and not only the marker of a transaction. A full disk takes all others. */
+  /** Whether it has messages other than a transaction marker. A full disk still accepts appends without messages. */
   hasMessages = false;
   readonly lengthBytes: number;
   firstOffset = 0;
   acceptedMs = Infinity;
-  /** `null`: it was answered. */
+  /** `null` once the append has completed. */
   #caller: AppendWaiter | null;
-  /** Who else waits for it. */
+  /** Additional waiters, from `SegmentWriter.allCommitted`. */
   others: AppendWaiter[] | null = null;
   readonly #writer: AppendOwner;
-  /** -1: the log has taken nothing. */
+  /** The position after the append, or -1 if the log accepted nothing. */
   position = -1;
   offset = 0;
   bytes = 0;
   control: Control = NO_CONTROL;
-  /** When too few replicas have confirmed it, after this node's own disk has it, whole milliseconds. -1 until then, and later. */
+  /** Deadline for the write quorum, in integer milliseconds. -1 before the local write and after the timeout. */
   deadlineMs = -1;
   next: AcceptedAppend | null = null;
 
@@ -43,21 +43,21 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
     this.lengthBytes = bytes.length;
   }
 
-  /** Whether nothing of it is in a segment with this end. An append is kept whole, or not at all. */
-  isBehind(end: { offset: number; position: number }): boolean {
+  /** Whether the append lies beyond the given segment end. A segment retains an append completely or not at all. */
+  isBeyond(end: { offset: number; position: number }): boolean {
     return this.entries > 0 ? this.firstOffset >= end.offset : this.position > end.position;
   }
 
-  /** Only the first answer counts. */
-  answer(): void {
+  /** Reports success to the waiters. Only the first outcome is reported. */
+  succeed(): void {
     this.#caller?.resolve(this.firstOffset);
-    for (const other of this.others ?? NOBODY) other.resolve(this.firstOffset);
+    for (const other of this.others ?? NO_WAITERS) other.resolve(this.firstOffset);
     this.#caller = this.others = null;
   }
 
-  refuse(error: unknown): void {
+  fail(error: unknown): void {
     this.#caller?.reject(error);
-    for (const other of this.others ?? NOBODY) other.reject(error);
+    for (const other of this.others ?? NO_WAITERS) other.reject(error);
     this.#caller = this.others = null;
   }
 
@@ -70,4 +70,4 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   }
 }
 
-const NOBODY: readonly AppendWaiter[] = [];
+const NO_WAITERS: readonly AppendWaiter[] = [];

@@ -7,18 +7,18 @@
 import { LatencyWindow } from "../../../storage/mod.ts";
 import { counter, defineLatency, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 
-/** How far apart the remembered counts are, milliseconds. */
+/** Interval between history samples, in milliseconds. */
 const HISTORY_STEP_MS = 30_000;
-/** How many are remembered: those of an hour. */
+/** Maximum number of history samples: one hour. */
 const HISTORY_MAX = 120;
 
-/** One per node. It counts whole batches, so that it costs nothing per message. */
+/** Owns the node's produce counters and latencies. Segment writers update it once per batch, not per message. */
 export class AppendMeter {
   readonly #latency = new LatencyWindow();
   #batches = 0;
   #entries = 0;
   #bytes = 0;
-  /** The oldest one first. */
+  /** Samples, oldest first. */
   readonly #history: { atMs: number; entries: number; bytes: number; p99Ms: number }[] = [];
   readonly metrics: Metrics = [
     defineMetrics({
@@ -27,13 +27,13 @@ export class AppendMeter {
       walrus_produced_batches_total: counter("Batches committed as leader.", () => this.#batches),
     }),
     defineLatency("walrus_produce_latency_seconds", {
-      help: "Time from accepting a batch until a majority of replicas has it, over the last 1,024.",
+      help: "Time from accepting a batch until it is committed, over the last 1,024 batches.",
       quantilesMs: () =>
         Object.fromEntries([0.5, 0.99, 0.999].map((q) => [q, this.#latency.quantileMs(q)])),
     }),
   ];
 
-  /** A batch was committed, `latencyMs` after it was accepted. */
+  /** Records a batch that was committed `latencyMs` after it was accepted. */
   add(batch: { entries: number; lengthBytes: number }, latencyMs: number): void {
     this.#latency.add(latencyMs);
     this.#batches++;
@@ -41,15 +41,15 @@ export class AppendMeter {
     this.#bytes += batch.lengthBytes;
   }
 
-  /** Called regularly: remembers the counts if it is time for that. */
-  remember(nowMs: number): void {
+  /** Adds a history sample if one is due. Called periodically. */
+  maybeSample(nowMs: number): void {
     if (nowMs - (this.#history.at(-1)?.atMs ?? -Infinity) < HISTORY_STEP_MS) return;
     const p99Ms = this.#latency.quantileMs(0.99);
     this.#history.push({ atMs: nowMs, entries: this.#entries, bytes: this.#bytes, p99Ms });
     if (this.#history.length > HISTORY_MAX) this.#history.shift();
   }
 
-  /** The highest rate between two remembered counts. */
+  /** The highest rate between two consecutive samples. */
   get peakBytesPerSecond(): number {
     return this.#history.reduce((peak, { atMs, bytes }, at, all) => {
       const before = all[at - 1];
@@ -57,7 +57,7 @@ export class AppendMeter {
     }, 0);
   }
 
-  /** Counts since the start, and latencies of the last thousand batches. `nowMs`: by the clock of {@link remember}. */
+  /** Returns totals since startup and recent latencies. `nowMs` must come from the same clock as the samples. */
   report(nowMs: number): AppendReport {
     const history = this.#history;
     return {
@@ -74,11 +74,11 @@ export class AppendMeter {
   }
 }
 
-/** The appends of a node, as the console shows them. */
+/** A node's append statistics, for the console. */
 export interface AppendReport {
   entries: number;
   bytes: number;
   commitMs: { p50: number; p99: number };
-  /** The last hour, the oldest values first. */
+  /** Samples of the last hour, oldest first. */
   history: { secondsAgo: number[]; messages: number[]; bytes: number[]; commitP99Ms: number[] };
 }

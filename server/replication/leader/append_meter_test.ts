@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { AppendMeter } from "./append_meter.ts";
 
-Deno.test("AppendMeter remembers its counts for an hour", () => {
+Deno.test("AppendMeter retains one hour of samples", () => {
   const meter = new AppendMeter();
   for (let second = 0; second <= 7200; second += 10) {
     meter.add({ entries: 2, lengthBytes: 100 }, 3);
-    meter.remember(second * 1000);
+    meter.maybeSample(second * 1000);
   }
   const { entries, history } = meter.report(7_205_000);
   assert.equal(history.messages.length, 120);

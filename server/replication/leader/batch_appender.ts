@@ -1,11 +1,10 @@
 /**
- * Appends record batches to an open segment, and recognizes those that it has already. Begins and
- * ends their transactions.
+ * Appends record batches to an open segment, detects duplicates, and begins and ends transactions.
  *
- * ⛔ What is known of producers follows from the log alone. Each segment has a record with the table of producers before
- * its first batch that has a sequence number, and another one after every 16 MiB. The last one and the records behind
- * it are the table (`read_producers.ts`). So a leader never knows more than the next one will,
- * and it can drop an idle table (`producer_budget.ts`).
+ * ⛔ Producer state is derived from the log alone. A segment has a snapshot of the producer table before its first batch
+ * with a sequence number, and another after every 16 MiB. Replaying the log from the last snapshot rebuilds the table
+ * (`read_producers.ts`). A leader therefore has no state that its successor can't recover, and it can evict an idle
+ * table (`producer_budget.ts`).
  *
  * @module
  */
@@ -48,23 +47,23 @@ import { type InheritedParts, readInherited } from "./inherited.ts";
 import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
-/** After so many payload bytes the table is written again: a takeover reads what follows it. */
+/** Payload bytes between snapshots of the producer table. It bounds the replay after a failover. */
 const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
 
-/** After so many aborts one record repeats their ranges, so that readers needn't read each of the others. */
+/** Number of aborts after which one record lists all their ranges, so that reads can skip the individual records. */
 const ABORT_BATCH_SIZE = 256;
 
-/** A table in use reports to the budget at least this often, in milliseconds. It also reports each change of its size. */
+/** Maximum interval between an active table's reports to the budget, in milliseconds. A size change also reports. */
 const USE_REPORT_MS = 1000;
 
-/** A table up to this size may be dropped without saving its producers' tags. It is far below the size that evicts. */
+/** A table up to this size may be evicted without saving its producers' tags. It is far below `PRODUCERS_MAX`. */
 export const UNTAGGED_PRODUCERS_MAX = 1000;
-/** Above that size, the table is written when this share of its tags is unsaved. A takeover loses at most those. */
+/** A larger table is written when this fraction of its tags is unsaved. A failover loses at most those tags. */
 const UNSAVED_TAGS_SHARE = 1 / 8;
-/** Minimum time between a table record and one that only saves the producers' tags, in milliseconds. */
+/** Minimum time between a snapshot and a following one that only saves the producers' tags, in milliseconds. */
 export const TAGS_SAVE_MS_MIN = 60_000;
 
-/** What a segment needs to append batches. */
+/** Dependencies of a {@link BatchAppender}. */
 export interface BatchAppenderParts {
   writer: SegmentWriter;
   /** The segment's number. */
@@ -74,11 +73,11 @@ export interface BatchAppenderParts {
   clock: Clock;
   crc32c: Crc32c;
   budget: Pick<ProducerBudget, "updateSize" | "markUsed" | "remove">;
-  /** Finds what is known of producers at the end of the segment before this one. */
+  /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
-  /** A dropped table can't be read from this node's log. Seal the segment: the next one asks the other replicas, too. */
+  /** Called if an evicted table is unreadable locally. It must seal the segment: the next one can use any replica. */
   onUnreadable: () => void;
-  /** Whether batches get this node's time now. Default: never. */
+  /** Whether the topic currently uses `LogAppendTime`. Default: false. */
   hasAppendTime?: () => boolean;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
@@ -86,47 +85,49 @@ export interface BatchAppenderParts {
   abortBatchSize?: number;
 }
 
-/** The offset of a batch's first message in the partition, or why the batch was refused. */
+/** The offset of a batch's first message in the partition, or the error that rejected the batch. */
 export type BatchResult = number | StampedResult | Error;
 
-/** The offset, for a batch that has got the leader's time. */
+/** The result for a batch that was stamped with the log append time. */
 export interface StampedResult {
   readonly offset: number;
-  /** Milliseconds since 1970. For a repetition that of the stored batch. */
+  /** Milliseconds since the Unix epoch. For a duplicate, the timestamp of the stored batch. */
   readonly appendMs: number;
 }
 
-/** Waits for batches without a promise, as a caller of `SegmentWriter.appendWhole` does. The offset that it is told means nothing. */
+/**
+ * Callbacks for an append of batches, as in `SegmentWriter.appendAtomically`. The argument of `resolve` is meaningless.
+ */
 export interface BatchesWaiter extends AppendWaiter {
-  /** One for each batch. ⛔ They count only when it is resolved. */
-  answers: readonly BatchResult[];
+  /** One result per batch. ⛔ Valid only after `resolve` is called. */
+  results: readonly BatchResult[];
 }
 
-/** Asks the coordinator which transaction a producer's first batch belongs to. */
+/** Queries the coordinator for the transaction that a producer's first batch belongs to. */
 export type VerifyTransaction = (batch: SequencedBatch) => Promise<TransactionNumber>;
 
-/** One per open segment that this node leads. */
+/** Owns the producer table of one open segment on its leader. Created by `OpenSegment`. */
 export class BatchAppender {
   readonly #parts: BatchAppenderParts;
   readonly #everyBytes: number;
-  /** `null`: not known now. */
+  /** `null` if not loaded. */
   #table: ProducerTable | null = null;
   #loading: Promise<void> | null = null;
-  /** How often the log had taken records back when the table was made. */
-  #takenBack = 0;
+  /** The writer's rollback count when the table was loaded. */
+  #rollbacks = 0;
   /** Payload bytes of the log when the table was last written. */
   #writtenAtBytes = -Infinity;
-  /** When the table was last written; `null`: not by this process. */
+  /** When the table was last written, or `null` if this process hasn't written it. */
   #writtenMs: number | null = null;
   /** When the table was last used. No batch in the log is newer. */
   #usedMs = -Infinity;
-  /** Whether the budget has dropped the table. */
+  /** Whether the budget has evicted the table. */
   #isDropped = false;
-  /** What the budget was last told. */
+  /** The size and time of the last report to the budget. */
   #reportedBytes = 0;
   #reportedMs = -Infinity;
   #isClosed = false;
-  /** The aborts since the last record that repeats many; `null`: none. */
+  /** The aborts since the last record that listed a full set of ranges, or `null` if there are none. */
   #recentAborts: AbortList | null = null;
 
   constructor(parts: BatchAppenderParts) {
@@ -135,10 +136,10 @@ export class BatchAppender {
   }
 
   /**
-   * Appends batches in order. Resolves when they are committed, with an answer for each. Offset, leader epoch and timestamp are written into `records`, which
-   * the caller may reuse after the first wait.
+   * Appends batches in order, and resolves with one result per batch when they are committed. Writes the offset, leader
+   * epoch and timestamp into `records`. The caller may reuse that buffer as soon as this method returns.
    *
-   * @throws errors like `SegmentWriter.appendWhole`.
+   * @throws the errors of `SegmentWriter.appendAtomically`.
    */
   append(records: RecordBatch): Promise<readonly BatchResult[]> {
     const isSequenced = hasSequences(records.bytes);
@@ -153,17 +154,17 @@ export class BatchAppender {
   }
 
   /**
-   * The same without a promise, if the batches go to the log now. Otherwise it returns false, and has done nothing.
+   * Callback form of {@link append}. Returns false, with no effect, if the batches can't be appended immediately.
    *
-   * @param takenBack If they must come behind earlier ones: `SegmentWriter.takenBack` when the log had those.
+   * @param rollbacks Set if the batches must follow earlier ones: `SegmentWriter.rollbacks` when those were appended.
    */
-  maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, takenBack?: number): boolean {
+  maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, rollbacks?: number): boolean {
     const { writer } = this.#parts;
-    const now = writer.takenBack;
+    const now = writer.rollbacks;
     const isSequenced = hasSequences(records.bytes);
-    const knowsProducers = this.#table !== null && this.#takenBack === now;
+    const hasProducerState = this.#table !== null && this.#rollbacks === now;
     const isReady = writer.mayBeEnd && !writer.mustWaitForStore && now >= 0 &&
-      now === (takenBack ?? now) && (knowsProducers || !isSequenced);
+      now === (rollbacks ?? now) && (hasProducerState || !isSequenced);
     try {
       if (isReady) this.#appendFor(caller, records, { isSequenced });
     } catch (error) {
@@ -185,10 +186,10 @@ export class BatchAppender {
   }
 
   /**
-   * The same for transactional batches of one producer and epoch. If they begin a transaction, the coordinator is asked
-   * first. ⛔ If that fails, all of them are refused: an unknown producer may begin with any sequence number.
+   * Appends transactional batches of one producer and epoch. If they begin a transaction, it is verified with the
+   * coordinator first. ⛔ If that fails, all batches are rejected: an unknown producer may start at any sequence number.
    *
-   * @throws also what `join` throws, and `ProducerTable.mustBeAbleToBegin`.
+   * @throws the errors of {@link append}, `join` and `ProducerTable.mustBeAbleToBegin`.
    */
   async appendInTransaction(
     records: RecordBatch,
@@ -217,12 +218,13 @@ export class BatchAppender {
   }
 
   /**
-   * Ends a transaction, with a marker if it has messages here. Resolves when that is committed. A full disk takes it.
+   * Ends a transaction, and resolves when that is committed. Writes a marker if the transaction has messages in this
+   * partition. A full disk accepts this append.
    *
-   * ⛔ Also without messages it takes a committed record to say "done". A leader that was replaced knows of no open
-   * transaction, though the next one does. And the record keeps a late batch from opening it.
+   * ⛔ Success requires a committed record even if there are no messages. A stale leader may be unaware of a transaction
+   * that is open on its successor. The record also prevents a late batch from opening the transaction.
    *
-   * @throws errors like `SegmentWriter.appendWhole`.
+   * @throws the errors of `SegmentWriter.appendAtomically`.
    */
   async end(end: TransactionEnd): Promise<void> {
     const { clock, writer } = this.#parts;
@@ -233,11 +235,11 @@ export class BatchAppender {
     const hasEnded = known !== null &&
       (known.number > end.transaction || (known.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
-    // A seal has lost the end of an earlier one. It stays open for an administrator: its outcome may be another one.
+    // A seal lost the end of an earlier transaction. Its outcome may differ, so it stays open for an administrator.
     const isHanging = known !== null && openFrom !== null && known.number < end.transaction &&
       known.epoch < end.producerEpoch;
-    const refused = isHanging || this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
-    if (refused !== null) await refused; // throws
+    const rejection = isHanging || this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
+    if (rejection !== null) await rejection; // throws
     if (isHanging) return await writer.allCommitted();
     const ended = { ...end, producerEpoch: Math.max(end.producerEpoch, known?.epoch ?? 0) };
     const position = writer.log.endPosition;
@@ -267,7 +269,7 @@ export class BatchAppender {
     if (openFrom === null) return writer.appendStep(record, null);
     const timestampMs = Math.round(clock.wallMs());
     const marker = new RecordBatchBuilder(0);
-    // The segment's largest time stays that of a message: a search by time must find one.
+    // Don't advance the segment's maximum timestamp: a lookup by timestamp must find a message.
     marker.addBatch(encodeMarker(end, { offset, timestampMs, leaderEpoch, crc32c }), {
       messages: 1,
       isBlank: true,
@@ -276,7 +278,7 @@ export class BatchAppender {
     return writer.appendStep(record, marker);
   }
 
-  /** The list for the record of the next abort. */
+  /** Returns the abort list for the next abort record. */
   #listWith(range: AbortedRange): AbortList {
     const alone = { ranges: [range], beforeAt: this.#parts.writer.control.transactions.abortsAt };
     const recent = this.#recentAborts;
@@ -286,16 +288,16 @@ export class BatchAppender {
     return isFull ? all : alone;
   }
 
-  /** All producers that the partition knows. */
+  /** Describes all producers of the partition. */
   async describe(): Promise<ProducerDescription[]> {
     for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
     const producers = this.#table!.describe(this.#parts.clock.nowMs());
-    // A reload may have made the table due. No append may follow, and then each call would replay the same batches.
+    // A reload may make a snapshot due. Without an append to trigger it, every call would replay the same batches.
     this.maintain();
     return producers;
   }
 
-  /** The producer of the oldest open transaction; `null`: there is none, or the table wasn't read yet. */
+  /** Describes the producer of the oldest open transaction. `null` if there is none, or the table isn't loaded. */
   describeOldest(): ProducerDescription | null {
     return this.#table?.describeOldest(this.#parts.clock.nowMs()) ?? null;
   }
@@ -310,12 +312,12 @@ export class BatchAppender {
     begins?: ProducerTransaction,
   ): Promise<readonly BatchResult[]> {
     return new Promise((resolve, reject) => {
-      const caller = { answers: [], resolve: () => resolve(caller.answers), reject };
+      const caller = { results: [], resolve: () => resolve(caller.results), reject };
       this.#appendFor(caller, records, { begins, isSequenced });
     });
   }
 
-  /** ⛔ Nothing is awaited between the last look at the table and the append: the table and the log must agree. */
+  /** ⛔ Don't await between the last check of the table and the append: the table must match the log. */
   #appendFor(
     caller: BatchesWaiter,
     records: RecordBatch,
@@ -323,17 +325,17 @@ export class BatchAppender {
   ): void {
     const { writer } = this.#parts;
     writer.mustHaveCapacityFor(records.bytes.length);
-    const refused = isSequenced && this.#isTableDue ? this.#writeTable() : null;
-    if (refused !== null) return pass(refused, caller);
-    const { answers, accepted } = this.#decide(records);
-    caller.answers = answers;
+    const rejection = isSequenced && this.#isTableDue ? this.#writeTable() : null;
+    if (rejection !== null) return pass(rejection, caller);
+    const { results, accepted } = this.#decide(records);
+    caller.results = results;
     const before = writer.log.endPosition;
-    // A repetition is answered once the first one is committed, which is before everything that is appended now.
+    // A duplicate is acknowledged once the original is committed, which precedes the current log end.
     if (accepted.count === 0) pass(writer.allCommitted(), caller);
-    else if (begins === undefined) writer.appendWhole(caller, accepted);
+    else if (begins === undefined) writer.appendAtomically(caller, accepted);
     else pass(this.#appendFirst(accepted, begins), caller);
     if (writer.log.endPosition === before) this.#table?.undo();
-    else this.#table?.keep();
+    else this.#table?.commit();
     if (isSequenced) this.#markUsed();
   }
 
@@ -357,8 +359,8 @@ export class BatchAppender {
   }
 
   /**
-   * Called several times a second while the segment is busy. Messages without sequence numbers may follow the last
-   * table, too, and a takeover would have to read them all.
+   * Writes a snapshot if one is due. Called several times per second while the segment is busy, because batches without
+   * sequence numbers also lengthen the replay after a failover.
    */
   async maintain(): Promise<void> {
     const { writer } = this.#parts;
@@ -368,27 +370,27 @@ export class BatchAppender {
       writer.mustAccept();
       await this.#writeTable();
     } catch {
-      // The next call tries again, or the segment has ended.
+      // Either the next call retries, or the segment is closed.
     }
   }
 
   /**
-   * Writes the table into this segment: the one that has it is to be deleted, or a transaction may be open. Resolves when
-   * it is committed. `evenIfEmpty`: also a table without producers.
+   * Writes the table to this segment, and resolves when it is committed. Called if the segment with the last snapshot
+   * is about to be deleted, or if a transaction may be open. `evenIfEmpty` also writes a table without producers.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const { clock, writer } = this.#parts;
     for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
-    this.#table!.forget(clock.nowMs());
+    this.#table!.expire(clock.nowMs());
     const isUrgent = writer.control.transactions.firstUnstableOffset !== null;
     if ((this.#table!.size > 0 || isUrgent || evenIfEmpty) && writer.control.tableAt === null) {
-      const refused = this.#writeTable({ isUrgent });
-      if (refused !== null) await refused; // throws
+      const rejection = this.#writeTable({ isUrgent });
+      if (rejection !== null) await rejection; // throws
     }
     await writer.allCommitted();
   }
 
-  /** Called regularly. Forgets silent producers, also in a partition that nobody writes to. */
+  /** Expires idle producers. Called periodically, so it also covers partitions without appends. */
   check(): void {
     const table = this.#table;
     if (table === null) return;
@@ -397,8 +399,8 @@ export class BatchAppender {
   }
 
   /**
-   * Called by the budget. ⛔ The table stays while appends are in flight: the next batch would wait for a disk that may hang.
-   * It also stays while a transaction is open: reports and alerts find a hanging transaction only in a loaded table.
+   * Called by the budget. ⛔ Retains the table while appends are in flight: the next batch would wait for a disk that
+   * may be stalled. Also retains it during a transaction: reports and alerts detect hanging ones only in loaded tables.
    */
   maybeDropTable(): boolean {
     const { control, isQuiescent } = this.#parts.writer;
@@ -413,18 +415,18 @@ export class BatchAppender {
   }
 
   /**
-   * ⛔ Only a table record has the tags. A reload without it would put the new producers of all users into one share, where
-   * one user's can evict those of others.
+   * ⛔ Only a snapshot contains the tags. A reload without one would count all users' new producers in one fair share,
+   * where one user's producers can evict another's.
    */
   #maybeSaveTags(): void {
     const { clock } = this.#parts;
     if (clock.nowMs() - (this.#writtenMs ?? -Infinity) < TAGS_SAVE_MS_MIN) return;
     this.#writtenAtBytes = -Infinity;
-    // Not in this turn: a write reports to the budget, which is the caller.
+    // Defer the write: it reports to the budget, which is the current caller.
     clock.soon(() => void this.maintain());
   }
 
-  /** The segment has ended, so its table leaves the budget. */
+  /** Removes the table from the budget. Called when the segment ends. */
   close(): void {
     this.#isClosed = true;
     this.#parts.budget.remove(this);
@@ -448,13 +450,13 @@ export class BatchAppender {
     return control.tableAt === null || log.payloadBytes - this.#writtenAtBytes >= this.#everyBytes;
   }
 
-  /** Returns a promise if the table must be read first. It may be outdated again when that resolves. */
+  /** Returns a promise if the table must be loaded first. The table may be stale again when the promise resolves. */
   #mustLoad(): Promise<void> | null {
     const { writer } = this.#parts;
-    const takenBack = writer.recordRollback();
-    // ⛔ The log has removed batches that the table has. It would take the next attempt for a repetition.
-    if (takenBack !== this.#takenBack) this.#table = this.#recentAborts = null;
-    this.#takenBack = takenBack;
+    const rollbacks = writer.recordRollback();
+    // ⛔ The log has rolled back batches that the table includes. Their retries would be treated as duplicates.
+    if (rollbacks !== this.#rollbacks) this.#table = this.#recentAborts = null;
+    this.#rollbacks = rollbacks;
     if (this.#table !== null) return null;
     this.#loading ??= this.#load().finally(() => this.#loading = null);
     return this.#loading;
@@ -467,16 +469,16 @@ export class BatchAppender {
     else {
       await log.sync();
       const durable = new BoundedLog(log, log.durablePosition);
-      // The log has no times. If producers counted as new at each load, a table that is often dropped would forget none.
+      // The log has no last-use times. If each load reset them, a frequently evicted table would expire no producer.
       const nowMs = this.#isDropped ? this.#usedMs : clock.nowMs();
       const tableMs = this.#isDropped ? this.#writtenMs ?? nowMs : nowMs;
       this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs })
         .catch((error) => {
           if (!this.#isDropped) throw error;
           this.#parts.onUnreadable();
-          throw new SegmentClosedError(`the producers can't be read again: ${error.message}`);
+          throw new SegmentClosedError(`failed to reload the producer state: ${error.message}`);
         });
-      // A new table record saves the ages, and shortens the next load.
+      // A new snapshot persists the producers' ages and shortens the next load.
       const isOld = clock.nowMs() - (this.#writtenMs ?? -Infinity) >= SWEEP_MS;
       const isFar = log.payloadBytes - this.#writtenAtBytes > this.#table.memoryBytes;
       if (this.#isDropped && (isOld || isFar)) this.#writtenAtBytes = -Infinity;
@@ -485,15 +487,15 @@ export class BatchAppender {
     this.#markUsed();
   }
 
-  /** Returns `null`, or a promise that rejects if the log refused the table. */
+  /** Writes a snapshot. Returns `null` if the log accepted it, or else a promise that rejects. */
   #writeTable({ isUrgent } = { isUrgent: false }): Promise<never> | null {
     const { clock, writer } = this.#parts;
     const nowMs = clock.nowMs();
-    this.#table!.forget(nowMs);
+    this.#table!.expire(nowMs);
     const before = writer.log.endPosition;
     const written = writer.appendTable(this.#table!, { isUrgent, nowMs });
     if (writer.log.endPosition === before) return written as Promise<never>;
-    // What is appended behind it has the same outcome.
+    // If the write fails, the appends that follow it fail with the same error.
     written.catch(() => {});
     this.#writtenAtBytes = writer.log.payloadBytes;
     this.#writtenMs = nowMs;
@@ -502,15 +504,15 @@ export class BatchAppender {
     return null;
   }
 
-  /** Answers each batch, and picks those to append. They are views of `records`, unless some in between are refused. */
-  #decide(records: RecordBatch): { answers: readonly BatchResult[]; accepted: RecordBatch } {
+  /** Validates each batch, and returns those to append. They are a view of `records` unless a batch is skipped. */
+  #decide(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
     const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#parts;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
     const { bytes } = records;
-    let answers: readonly BatchResult[] = NO_ITEMS;
-    const pieces: Uint8Array[] = [];
+    let results: readonly BatchResult[] = NO_ITEMS;
+    const slices: Uint8Array[] = [];
     let count = 0, start = 0;
     while (reader.next()) {
       const offset = baseOffset + writer.log.endOffset + count;
@@ -518,24 +520,24 @@ export class BatchAppender {
         stampBatch(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
         reader.largestTimestampMs = appendMs;
       }
-      const answer = this.#decideOne(reader, { offset, nowMs });
-      if (appendMs < 0 || typeof answer !== "number") answers = withItem(answers, answer);
-      else if (answer === offset) answers = withItem(answers, { offset, appendMs });
-      else answers = withItem(answers, this.#repeated(reader, answer));
-      if (answer === offset) {
+      const result = this.#decideOne(reader, { offset, nowMs });
+      if (appendMs < 0 || typeof result !== "number") results = withItem(results, result);
+      else if (result === offset) results = withItem(results, { offset, appendMs });
+      else results = withItem(results, this.#duplicateResult(reader, result));
+      if (result === offset) {
         assignBatch(bytes, { baseOffset: offset, leaderEpoch, at: reader.start });
         reader.largestTimestampMs = writer.recordTimestamp(reader.largestTimestampMs);
         count += reader.positions;
       } else {
-        if (reader.recordStart > start) pieces.push(bytes.subarray(start, reader.recordStart));
+        if (reader.recordStart > start) slices.push(bytes.subarray(start, reader.recordStart));
         start = reader.end;
       }
     }
-    const taken = start === 0 ? bytes : joinBytes([...pieces, bytes.subarray(start)]);
-    return { answers, accepted: { bytes: taken, count, entryCount: count } };
+    const taken = start === 0 ? bytes : joinBytes([...slices, bytes.subarray(start)]);
+    return { results, accepted: { bytes: taken, count, entryCount: count } };
   }
 
-  #repeated({ bytes, start }: RecordReader, offset: number): BatchResult {
+  #duplicateResult({ bytes, start }: RecordReader, offset: number): BatchResult {
     const appendMs = this.#table!.appendMsOf(decodeBatchHeader(bytes, start));
     return appendMs < 0 ? offset : { offset, appendMs };
   }
@@ -569,19 +571,19 @@ function headersIn(bytes: Uint8Array): SequencedBatch[] {
 }
 
 /**
- * Returns the table for a segment that begins.
+ * Loads the initial producer table of a new segment.
  *
- * @throws {UnavailableError} if no replica can be read now. ⛔ Without the table, a repetition would be stored twice.
+ * @throws {UnavailableError} if no replica is readable. ⛔ Without the table, a duplicate would be stored again.
  */
 export async function inheritedProducers(
   parts: InheritedParts,
   target: SegmentTarget,
 ): Promise<ProducerTable> {
   const table = await readInherited(parts, target, {
-    what: "producers",
+    what: "producer state",
     segmentIn: ({ producersSegment }) => producersSegment,
-    here: (log, sealed) => readProducers(log, { ...sealed, nowMs: parts.clock.nowMs() }),
-    there: (node, sealedTarget, sealed) => parts.link.producers(node, sealedTarget, sealed),
+    readLocalLog: (log, sealed) => readProducers(log, { ...sealed, nowMs: parts.clock.nowMs() }),
+    readRemote: (node, sealedTarget, sealed) => parts.link.producers(node, sealedTarget, sealed),
   });
   return table ?? new ProducerTable();
 }

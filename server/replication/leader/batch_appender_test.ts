@@ -33,7 +33,7 @@ import type { SegmentWriter } from "./segment_writer.ts";
 const BASE = 1000;
 const HOUR_MS = 3600 * 1000;
 
-/** What a node sends to the leader. */
+/** Encodes batches as a node sends them to the leader. */
 function packed(...batches: TestBatch[]): RecordBatch {
   const builder = new RecordBatchBuilder();
   for (const batch of batches) {
@@ -94,14 +94,14 @@ async function setUp(
   };
 }
 
-Deno.test("BatchAppender.append() answers a repetition with the first offset", async () => {
+Deno.test("BatchAppender.append() returns the original offset for a duplicate", async () => {
   const { append, writer } = await setUp();
   assert.deepEqual(await append(of(0, "a", "b"), {}, of(2)), [BASE, BASE + 2, BASE + 3]);
   assert.deepEqual(await append(of(2), of(0, "a", "b"), of(3)), [BASE + 3, BASE, BASE + 4]);
   assert.equal(writer.log.endOffset, 5);
 });
 
-Deno.test("BatchAppender.append() refuses a gap, and appends what is around it", async () => {
+Deno.test("BatchAppender.append() rejects a sequence gap, and appends the surrounding batches", async () => {
   const { append, writer } = await setUp();
   const [first, gap, other, next] = await append(of(0), of(2), {}, of(1));
   assert.deepEqual([first, other, next], [BASE, BASE + 1, BASE + 2]);
@@ -111,7 +111,7 @@ Deno.test("BatchAppender.append() refuses a gap, and appends what is around it",
   assert.equal(decodeBatchHeader(bytes, 16).leaderEpoch, 3);
 });
 
-Deno.test("BatchAppender.append() answers a repetition only when the first one is committed", async () => {
+Deno.test("BatchAppender.append() acknowledges a duplicate only when the original is committed", async () => {
   const { batches, clock, writer } = await setUp({ replicas: [1, 2, 3] });
   let answered = 0;
   for (let i = 0; i < 2; i++) batches.append(packed(of(0))).then(() => answered++);
@@ -130,7 +130,7 @@ Deno.test("BatchAppender.append() appends all batches, or leaves all to the next
   await assert.rejects(batches.append(packed(of(4))), SegmentClosedError);
 });
 
-Deno.test("BatchAppender writes no table, and asks for none, without sequence numbers", async () => {
+Deno.test("BatchAppender neither writes nor loads a table for batches without sequence numbers", async () => {
   const { append, inheritedCount, writer } = await setUp();
   await append({}, {});
   assert.equal(writer.log.endPosition, writer.log.endOffset);
@@ -140,24 +140,24 @@ Deno.test("BatchAppender writes no table, and asks for none, without sequence nu
   assert.equal(inheritedCount(), 1);
 });
 
-Deno.test("BatchAppender.append() stores a repeated batch if the log had taken the first one back", async () => {
+Deno.test("BatchAppender.append() stores a retried batch if the log rolled back the original", async () => {
   const { append, clock, batches, drive, writer } = await setUp();
   await append(of(0));
   drive.capacityBytes = drive.usedBytes;
-  let isRefused = false;
+  let isRejected = false;
   let next = 1;
-  // Small batches may still fit into files that exist.
-  while (!isRefused) {
+  // Small batches may still fit into existing files.
+  while (!isRejected) {
     await clock.settle(batches.append(packed(of(next, "x".repeat(3000))))).then(
       () => next++,
       (error) => {
         assert(error instanceof DiskFullError);
-        isRefused = true;
+        isRejected = true;
       },
     );
   }
   drive.capacityBytes = Infinity;
-  await append({}); // so that the repetition gets another offset
+  await append({}); // so that the retry gets a different offset
   const { endOffset } = writer.log;
   for (let i = 0; i < 2; i++) {
     assert.deepEqual(await append(of(next, "x".repeat(3000))), [BASE + endOffset]);
@@ -165,7 +165,7 @@ Deno.test("BatchAppender.append() stores a repeated batch if the log had taken t
   }
 });
 
-Deno.test("BatchAppender.carryOver() keeps producers when the segment that knows them is deleted", async () => {
+Deno.test("BatchAppender.carryOver() preserves producer state when its segment is deleted", async () => {
   const { batches, clock, inherited, writer } = await setUp();
   inherited.found({ producerId: 7n, producerEpoch: 0, baseSequence: 4, recordCount: 2 }, {
     offset: 50,
@@ -186,7 +186,7 @@ const step = fc.record({
   messages: fc.integer({ min: 1, max: 3 }),
 });
 
-Deno.test("BatchAppender knows what the log says, also after a restart", async () => {
+Deno.test("BatchAppender's state matches the log, also after a restart", async () => {
   const run = async (steps: (typeof step extends fc.Arbitrary<infer S> ? S : never)[]) => {
     const { clock, appenderOf, resume, ...opened } = await setUp({ tableEveryBytes: 500 });
     let { batches, writer } = opened;
@@ -214,7 +214,7 @@ Deno.test("BatchAppender knows what the log says, also after a restart", async (
   await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 40 }), run), { numRuns: 50 });
 });
 
-/** A batch of a transaction of producer 7, unless `batch` names another one. */
+/** A transactional batch of producer 7, unless `batch` overrides the producer. */
 const inside = (sequence: number, batch: TestBatch = {}): RecordBatch =>
   packed({ ...of(sequence), isTransactional: true, ...batch });
 
@@ -225,36 +225,36 @@ const endOf = (transaction: bigint) => (
 
 const joins = (transaction: bigint) => () => Promise.resolve(transaction);
 const noJoin = () => assert.fail("the coordinator is asked");
-const undecidedAt = (writer: SegmentWriter) =>
+const unstableAt = (writer: SegmentWriter) =>
   writer.committed.control.transactions.firstUnstableOffset;
 
-Deno.test("BatchAppender asks the coordinator for a transaction's first batch only", async () => {
+Deno.test("BatchAppender queries the coordinator only for a transaction's first batch", async () => {
   const { append, batches, clock, writer } = await setUp();
   const send = (batch: RecordBatch, join = joins(5n)) =>
     clock.settle(batches.appendInTransaction(batch, join));
   assert.deepEqual(await send(inside(0)), [BASE]);
   assert.deepEqual(await send(inside(1), noJoin), [BASE + 1]);
   assert((await append(of(2)))[0] instanceof InvalidTransactionStateError);
-  assert.equal(undecidedAt(writer), BASE);
+  assert.equal(unstableAt(writer), BASE);
   await clock.settle(batches.end(endOf(5n)));
-  assert.deepEqual([undecidedAt(writer), writer.log.endOffset], [null, 3]);
+  assert.deepEqual([unstableAt(writer), writer.log.endOffset], [null, 3]);
   assert.deepEqual(await send(inside(1), noJoin), [BASE + 1]);
   assert.deepEqual(await send(inside(2), joins(6n)), [BASE + 3]);
 });
 
-Deno.test("BatchAppender appends a transaction's beginning and its first batch together", async () => {
+Deno.test("BatchAppender appends a transaction's begin record and first batch atomically", async () => {
   const { batches, clock, writer } = await setUp({ replicas: [1, 2, 3] });
   const appended = batches.appendInTransaction(inside(0), joins(5n));
   await clock.runFor(100);
-  // The table, the beginning and the batch.
+  // The snapshot, the begin record and the batch.
   assert.equal(writer.log.endPosition, 3);
   writer.acknowledge(2, 2);
-  assert.deepEqual([writer.committed.position, undecidedAt(writer)], [1, null]);
+  assert.deepEqual([writer.committed.position, unstableAt(writer)], [1, null]);
   writer.acknowledge(2, 3);
-  assert.deepEqual([await appended, undecidedAt(writer)], [[BASE], BASE]);
+  assert.deepEqual([await appended, unstableAt(writer)], [[BASE], BASE]);
 });
 
-Deno.test("BatchAppender.end() is done when a record is committed, also without messages", async () => {
+Deno.test("BatchAppender.end() resolves only when a record is committed, even without messages", async () => {
   const { batches, clock, writer } = await setUp({ replicas: [1, 2, 3] });
   let done = 0;
   for (let i = 0; i < 2; i++) batches.end(endOf(5n)).then(() => done++);
@@ -265,7 +265,7 @@ Deno.test("BatchAppender.end() is done when a record is committed, also without 
   assert.equal(done, 2);
 });
 
-Deno.test("BatchAppender doesn't open a transaction that ends while the coordinator answers", async () => {
+Deno.test("BatchAppender doesn't open a transaction that ends during its verification", async () => {
   const { batches, clock, writer } = await setUp();
   const late = () => batches.end(endOf(5n)).then(() => 5n);
   await assert.rejects(
@@ -279,8 +279,8 @@ Deno.test("BatchAppender.end() leaves a later transaction open, and fences older
   const { batches, clock, writer } = await setUp();
   await clock.settle(batches.appendInTransaction(inside(0), joins(6n)));
   await clock.settle(batches.end(endOf(5n)));
-  assert.equal(undecidedAt(writer), BASE);
-  // The next transaction of the new protocol doesn't continue it.
+  assert.equal(unstableAt(writer), BASE);
+  // Under KIP-890, the next transaction doesn't continue the open one.
   const next = batches.appendInTransaction(inside(0, { epoch: 1 }), joins(7n));
   await assert.rejects(clock.settle(next), TransactionEndingError);
   await clock.settle(batches.end({ ...endOf(6n), producerEpoch: 1 }));
@@ -288,7 +288,7 @@ Deno.test("BatchAppender.end() leaves a later transaction open, and fences older
   assert(late instanceof ProducerFencedError);
 });
 
-Deno.test("BatchAppender.end() passes while the disks are too full for batches", async () => {
+Deno.test("BatchAppender.end() succeeds while the disks are too full for batches", async () => {
   const { append, batches, clock, inherited, setFullEverywhere, writer } = await setUp({
     replicas: [1, 2, 3],
   });
@@ -299,10 +299,10 @@ Deno.test("BatchAppender.end() passes while the disks are too full for batches",
   await clock.runFor(100);
   writer.acknowledge(2, writer.log.endPosition);
   await ended;
-  assert.deepEqual([undecidedAt(writer), writer.log.endOffset], [null, 1]);
+  assert.deepEqual([unstableAt(writer), writer.log.endOffset], [null, 1]);
 });
 
-Deno.test("BatchAppender forgets a transaction whose beginning the log has taken back", async () => {
+Deno.test("BatchAppender drops a transaction whose begin record was rolled back", async () => {
   const { batches, clock, drive, writer } = await setUp();
   const begin = (producerId: bigint) =>
     clock.settle(
@@ -311,7 +311,7 @@ Deno.test("BatchAppender forgets a transaction whose beginning the log has taken
   let last = 0n;
   await begin(last);
   drive.capacityBytes = drive.usedBytes;
-  // Some batches still fit into files that exist.
+  // Some batches still fit into existing files.
   await assert.rejects(async () => {
     for (;;) await begin(++last);
   }, DiskFullError);
@@ -321,7 +321,7 @@ Deno.test("BatchAppender forgets a transaction whose beginning the log has taken
   assert.equal(writer.committed.control.transactions.abortedFrom, null);
 });
 
-Deno.test("BatchAppender never forgets a producer with an open transaction", async () => {
+Deno.test("BatchAppender never expires a producer with an open transaction", async () => {
   const { batches, clock, writer } = await setUp({ tableEveryBytes: 1 });
   await clock.settle(batches.appendInTransaction(inside(0), joins(5n)));
   await clock.runFor(25 * 3600 * 1000);
@@ -330,7 +330,7 @@ Deno.test("BatchAppender never forgets a producer with an open transaction", asy
   assert.equal(writer.committed.control.transactions.abortedFrom, BASE);
 });
 
-Deno.test("BatchAppender keeps what is open and what was aborted in the log, also over restarts", async () => {
+Deno.test("BatchAppender persists open and aborted transactions in the log, across restarts", async () => {
   const kind = fc.constantFrom("write", "write", "commit", "abort", "abort", "cursor", "resume");
   const steps = fc.array(fc.tuple(kind, fc.bigInt(0n, 2n)), { maxLength: 60, size: "max" });
   await fc.assert(
@@ -348,8 +348,8 @@ Deno.test("BatchAppender keeps what is open and what was aborted in the log, als
         else if (kind === "write") {
           const transaction = BigInt(at + 1);
           const batch = inside(sequences[Number(producerId)]!++, { producerId });
-          const answers = batches.appendInTransaction(batch, known ? noJoin : joins(transaction));
-          assert.deepEqual(await clock.settle(answers), [offset]);
+          const results = batches.appendInTransaction(batch, known ? noJoin : joins(transaction));
+          assert.deepEqual(await clock.settle(results), [offset]);
           open.set(producerId, known ?? { transaction, first: offset });
         } else if (known !== undefined) {
           await clock.settle(
@@ -358,7 +358,7 @@ Deno.test("BatchAppender keeps what is open and what was aborted in the log, als
           if (kind === "abort") aborted.push({ producerId, first: known.first, last: offset });
           open.delete(producerId);
         }
-        assert.equal(undecidedAt(writer), [...open.values()][0]?.first ?? null);
+        assert.equal(unstableAt(writer), [...open.values()][0]?.first ?? null);
       }
       const wanted = { position: writer.log.endPosition, isLength: true, knownBefore: 0 };
       assert.deepEqual((await clock.settle(readAborts(writer.log, wanted))).ranges, aborted);
@@ -367,16 +367,16 @@ Deno.test("BatchAppender keeps what is open and what was aborted in the log, als
   );
 });
 
-Deno.test("BatchAppender.end() doesn't decide an earlier transaction whose own end was lost", async () => {
+Deno.test("BatchAppender.end() doesn't end an earlier transaction whose end record was lost", async () => {
   const { batches, clock, writer } = await setUp();
   await clock.settle(batches.appendInTransaction(inside(0), joins(5n)));
   const { position } = writer.committed;
   await clock.settle(batches.end({ ...endOf(6n), producerEpoch: 2, isCommit: false }));
-  assert.equal(undecidedAt(writer), BASE);
+  assert.equal(unstableAt(writer), BASE);
   assert.ok(writer.committed.position > position, "a committed record shows that it still leads");
 });
 
-/** Like {@link setUp}, with a budget that is always exceeded. `idle()` returns whether the table was dropped. */
+/** Like {@link setUp}, with a budget that is always exceeded. `idle()` returns whether the table was evicted. */
 async function setUpOverBudget(replicas = [1]) {
   const parts = await setUp({ replicas, budgetBytes: 0 });
   const idle = async (ms = TABLE_IDLE_MS_MIN) => {
@@ -389,7 +389,7 @@ async function setUpOverBudget(replicas = [1]) {
   return { ...parts, idle, ids };
 }
 
-Deno.test("BatchAppender recognizes repetitions and gaps after its table was dropped", async () => {
+Deno.test("BatchAppender detects duplicates and gaps after its table was evicted", async () => {
   const { append, batches, budget, idle } = await setUpOverBudget();
   await append(of(0), of(1));
   assert.equal(await idle(TABLE_IDLE_MS_MIN / 2), false);
@@ -406,7 +406,7 @@ Deno.test("BatchAppender recognizes repetitions and gaps after its table was dro
   assert.equal(budget.usedBytes, 0);
 });
 
-Deno.test("BatchAppender has its segment sealed if a dropped table can't be read again", async () => {
+Deno.test("BatchAppender seals its segment if an evicted table can't be reloaded", async () => {
   const { append, idle, writer } = await setUpOverBudget();
   await append(of(0));
   assert.ok(await idle());
@@ -415,7 +415,7 @@ Deno.test("BatchAppender has its segment sealed if a dropped table can't be read
   assert.equal(writer.mayBeEnd, false);
 });
 
-Deno.test("BatchAppender keeps its table while an append is in flight", async () => {
+Deno.test("BatchAppender retains its table while an append is in flight", async () => {
   const { batches, clock, idle, writer } = await setUpOverBudget([1, 2, 3]);
   const appended = batches.append(packed(of(0)));
   await clock.runFor(100);
@@ -425,7 +425,7 @@ Deno.test("BatchAppender keeps its table while an append is in flight", async ()
   assert.equal(await idle(), true);
 });
 
-Deno.test("BatchAppender keeps its table while a transaction is open", async () => {
+Deno.test("BatchAppender retains its table while a transaction is open", async () => {
   const { batches, clock, idle } = await setUpOverBudget();
   await clock.settle(batches.appendInTransaction(inside(0), joins(5n)));
   assert.equal(await idle(), false);
@@ -434,19 +434,19 @@ Deno.test("BatchAppender keeps its table while a transaction is open", async () 
   assert.equal(await idle(), true);
 });
 
-Deno.test("BatchAppender forgets producers in time, and never early, if its table is dropped every hour", async () => {
+Deno.test("BatchAppender expires producers on time, and never early, if its table is evicted hourly", async () => {
   const { append, idle, ids } = await setUpOverBudget();
   for (let hour = 0; hour < 30; hour++) {
     await append({ ...of(0), producerId: BigInt(hour) });
     assert.ok(await idle(HOUR_MS));
   }
-  // The producers of the hours 6 to 29 were silent for less than a day at the last append.
+  // The producers of hours 6 to 29 had been idle for less than a day at the last append.
   const known = await ids();
   assert.deepEqual(known.slice(-24), Array.from({ length: 24 }, (_, i) => BigInt(6 + i)));
   assert.ok(known.length <= 26, `${known}`);
 });
 
-Deno.test("BatchAppender doesn't date a batch behind a dropped table back to that table", async () => {
+Deno.test("BatchAppender doesn't backdate a replayed batch to the time of the snapshot", async () => {
   const { append, batches, clock, idle } = await setUpOverBudget();
   await append({ ...of(0), producerId: 1n });
   await clock.runFor(23 * HOUR_MS);
@@ -456,7 +456,7 @@ Deno.test("BatchAppender doesn't date a batch behind a dropped table back to tha
   assert.deepEqual(await append(of(0)), [BASE + 1]);
 });
 
-Deno.test("BatchAppender.describe() reads the batches behind a dropped table only once", async () => {
+Deno.test("BatchAppender.describe() replays the batches after an evicted table's snapshot only once", async () => {
   const { append, idle, ids, writer: { log } } = await setUpOverBudget();
   await append(of(0, "x".repeat(50_000)));
   let readBytes = 0;
@@ -473,7 +473,7 @@ Deno.test("BatchAppender.describe() reads the batches behind a dropped table onl
   assert.ok(readBytes > 50_000 && readBytes < 100_000, `${readBytes} bytes`);
 });
 
-Deno.test("BatchAppender saves the users of a large table's producers before it drops the table", async () => {
+Deno.test("BatchAppender saves the user tags of a large table before it evicts the table", async () => {
   const { append, batches, clock, idle, inherited, writer } = await setUpOverBudget();
   for (let i = 0; i < UNTAGGED_PRODUCERS_MAX; i++) {
     const batch = {
@@ -501,7 +501,7 @@ Deno.test("BatchAppender saves the users of a large table's producers before it 
   assert.deepEqual(encoded.view.slice(-4), new ByteWriter().u32(tag).view);
 });
 
-Deno.test("BatchAppender saves the users of new producers, so that a takeover knows all but a few", async () => {
+Deno.test("BatchAppender saves the user tags of new producers, so that a failover loses only a few", async () => {
   const { batches, clock, writer } = await setUp();
   const tag = 0x12345678, producers = 3 * UNTAGGED_PRODUCERS_MAX;
   for (let first = 0; first < producers; first += 100) {
@@ -517,7 +517,7 @@ Deno.test("BatchAppender saves the users of new producers, so that a takeover kn
   assert.ok(producers - tagged <= UNTAGGED_PRODUCERS_MAX, `${tagged} have their tag`);
 });
 
-Deno.test("BatchAppender.check() forgets the producers of a partition that nobody writes to", async () => {
+Deno.test("BatchAppender.check() expires the producers of an idle partition", async () => {
   const { append, batches, budget, clock } = await setUp();
   await append(of(0), of(1));
   await clock.runFor(23 * HOUR_MS);

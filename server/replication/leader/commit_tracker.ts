@@ -1,13 +1,13 @@
 /**
- * Follows the appends of an open segment: which ones are committed, that is durable on a majority of its replica set, and
- * which ones can be answered. Pure.
+ * Tracks which appends of an open segment are committed (durable on a majority of the replica set), and which can be
+ * acknowledged. Pure.
  *
- * Replicas count positions, which include control records. Readers and seals count offsets, which don't. So each append
- * knows both.
+ * Replicas count positions, which include control records. Consumers and seals count offsets, which don't. Each append
+ * therefore has both.
  *
- * They are a linked list: with a message for each of thousands of partitions, every segment has one append at a time, and
- * an array for that would be larger than the append. No append stays once it is answered: it would outlive collections of
- * young garbage, and be in no cache when the next one comes.
+ * The appends form a linked list. With thousands of active partitions, a segment typically has one append in flight,
+ * and an array would be larger than that append. A completed append is unlinked immediately. Otherwise it would survive
+ * young-generation collections, and cause a cache miss at the next append.
  *
  * @module
  */
@@ -16,48 +16,48 @@ import { majorityValue } from "../../../raft/mod.ts";
 import { assert } from "../../../world/mod.ts";
 import type { Control, TransactionSummary } from "../segment/mod.ts";
 
-/** A place between two appends. */
+/** A boundary between two appends. */
 export interface SegmentPoint {
-  /** Records before it. */
+  /** Number of log records before this point. */
   position: number;
-  /** Entries before it. */
+  /** Number of messages before this point. */
   offset: number;
-  /** Payload bytes before it, of both kinds of records. */
+  /** Payload bytes before this point, including control records. */
   bytes: number;
-  /** What the last control record before it says. */
+  /** The state in the last control record before this point. */
   control: Control;
 }
 
-/** Where an append ends. */
+/** The end of an append. */
 export interface AppendEnd<Append> extends SegmentPoint {
-  /** For the tracker: the append behind it. */
+  /** The next append in the tracker's list. */
   next: Append | null;
 }
 
-/** One per segment, on its leader. */
+/** Owns the commit position of one open segment. Called by its `SegmentWriter`. */
 export class CommitTracker<Append extends AppendEnd<Append>> {
-  /** The end of what is committed. */
+  /** The end of the committed records. */
   committedPosition: number;
   committedOffset: number;
   #committedBytes: number;
   #committedControl: Control;
-  /** What that control record says of them. */
+  /** The transaction state in `#committedControl`. */
   committedTransactions: TransactionSummary;
-  /** The end of what is committed and written to the leader's own log. */
+  /** The end of the records that are both committed and written to the local log. */
   donePosition: number;
   doneOffset: number;
   #writtenPosition: number;
-  /** The first append behind that end: it and the next ones wait for their answers. */
+  /** Head of the list: the first append beyond `donePosition`. */
   waiting: Append | null = null;
   #uncommitted: Append | null = null;
-  /** The last of those that wait. */
+  /** Tail of the list. */
   last: Append | null = null;
   #isFinal = false;
   readonly #replicas: readonly number[];
-  /** How much is durable on each of them, by the same index. `null`: there is only one, so that is what is committed. */
+  /** Durable position of each replica, indexed like `#replicas`. `null` if there is only one replica. */
   readonly #durable: number[] | null;
 
-  /** `start`: what is committed, on every replica, when the leader opens the segment. */
+  /** @param start The log end when the leader opens the segment. It is durable on every replica. */
   constructor(replicas: readonly number[], start: SegmentPoint) {
     this.#replicas = replicas;
     this.#durable = replicas.length === 1 ? null : replicas.map(() => start.position);
@@ -68,24 +68,24 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     this.committedTransactions = start.control.transactions;
   }
 
-  /** The end of what is committed now. */
+  /** The current end of the committed records. */
   get committed(): Readonly<SegmentPoint> {
     const { committedOffset: offset, committedPosition: position } = this;
     return { position, offset, bytes: this.#committedBytes, control: this.#committedControl };
   }
 
-  /** What the last control record of all appends says. */
+  /** The state in the last appended control record, whether committed or not. */
   get lastControl(): Control {
     return this.last === null ? this.#committedControl : this.last.control;
   }
 
-  /** One past the last record that is known to be durable on a replica. */
+  /** The last known durable position of a replica. */
   durableOn(replica: number): number {
     if (this.#durable === null) return this.committedPosition;
     return this.#durable[this.#replicas.indexOf(replica)] ?? 0;
   }
 
-  /** The leader's log has taken an append. */
+  /** Adds an append that the local log has accepted. */
   appended(append: Append): void {
     const { last } = this;
     assert(append.position > (last?.position ?? this.donePosition), "appends are in order");
@@ -95,9 +95,9 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     this.#uncommitted ??= append;
   }
 
-  /** Removes all appends that end after `position`: they failed, and the log has taken them back. */
+  /** Removes all appends that end after `position`, because the log has rolled them back. */
   retract(position: number): void {
-    assert(position >= this.committedPosition, "committed records stay");
+    assert(position >= this.committedPosition, "committed records are never rolled back");
     let last: Append | null = null;
     for (let next = this.waiting; next !== null && next.position <= position; next = next.next) {
       last = next;
@@ -108,12 +108,12 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     if ((this.#uncommitted?.position ?? 0) > position) this.#uncommitted = null;
   }
 
-  /** The leader's own log has written an append, and all before it. */
+  /** Records that the local log has written this append and all earlier ones. */
   written(append: Append): void {
     this.#writtenPosition = append.position;
   }
 
-  /** Everything before `position` is durable on a replica. A late answer with a lower position changes nothing. */
+  /** Records a replica's durable position. Ignores a stale, lower position. */
   acknowledge(replica: number, position: number): void {
     const index = this.#replicas.indexOf(replica);
     assert(index >= 0, "only replicas of the segment acknowledge");
@@ -121,7 +121,7 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     const durable = this.#durable;
     if (durable !== null) durable[index] = Math.max(durable[index]!, position);
     let next = this.#uncommitted;
-    if (next === null || position < next.position) return; // the others were faster
+    if (next === null || position < next.position) return; // can't advance the commit position
     const committed = durable === null ? position : majorityValue(durable);
     for (; next !== null && next.position <= committed; next = next.next) this.#commit(next);
     this.#uncommitted = next;
@@ -136,7 +136,7 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     this.committedTransactions = control.transactions;
   }
 
-  /** Returns the next append that is committed and written here, each one once. `null`: there is none now. */
+  /** Removes and returns the next append that is committed and written locally, or `null` if there is none. */
   takeDone(): Append | null {
     const done = this.waiting;
     if (done === null || done.position > Math.min(this.committedPosition, this.#writtenPosition)) {
@@ -146,12 +146,12 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
     this.doneOffset = done.offset;
     this.waiting = done.next;
     if (done.next === null) this.last = null;
-    // Otherwise old garbage would keep all later appends alive until a full collection.
+    // Otherwise a dead old-generation object would keep all later appends alive until a full collection.
     done.next = null;
     return done;
   }
 
-  /** Nothing more is committed from here on. */
+  /** Freezes the commit position. */
   finish(): void {
     this.#isFinal = true;
   }

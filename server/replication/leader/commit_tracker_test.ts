@@ -14,7 +14,7 @@ const at = (position: number, offset = position): End => ({
   next: null,
 });
 
-Deno.test("CommitTracker commits whole appends that a majority has", () => {
+Deno.test("CommitTracker commits complete appends that are durable on a majority", () => {
   const tracker = new CommitTracker<End>([1, 2, 3], at(0));
   const committed = () => [tracker.committed.position, tracker.committed.offset];
   tracker.appended(at(4, 3));
@@ -29,7 +29,7 @@ Deno.test("CommitTracker commits whole appends that a majority has", () => {
   assert.deepEqual(committed(), [9, 8]);
 });
 
-Deno.test("CommitTracker.finish() ends all commits", () => {
+Deno.test("CommitTracker.finish() prevents further commits", () => {
   const tracker = new CommitTracker<End>([1, 2, 3], at(0));
   tracker.appended(at(1));
   tracker.acknowledge(1, 1);
@@ -38,7 +38,7 @@ Deno.test("CommitTracker.finish() ends all commits", () => {
   assert.equal(tracker.committed.position, 0);
 });
 
-Deno.test("CommitTracker agrees with a count over all replicas, and gives each append once when it is done", () => {
+Deno.test("CommitTracker matches a count over all replicas, and returns each completed append once", () => {
   const replicas = fc.integer({ min: 1, max: 5 });
   const step = fc.record({ replica: fc.nat(4), position: fc.integer({ min: 0, max: 20 }) });
   fc.assert(fc.property(replicas, fc.array(step), (size, steps) => {
@@ -50,7 +50,7 @@ Deno.test("CommitTracker agrees with a count over all replicas, and gives each a
     let done = 0;
     for (const { replica, position } of steps) {
       const id = replica % size;
-      // Replica 0 is the leader's own.
+      // Replica 0 is the leader.
       if (id === 0 && position > durable[0]!) tracker.written(appends[position - 1]!);
       durable[id] = Math.max(durable[id]!, position);
       tracker.acknowledge(id, position);
@@ -59,7 +59,7 @@ Deno.test("CommitTracker agrees with a count over all replicas, and gives each a
       assert.equal(tracker.committed.position, expected);
       while (done < Math.min(expected, durable[0]!)) {
         assert.equal(tracker.takeDone(), appends[done++]);
-        // What is gone keeps nothing alive.
+        // A removed append references no other append.
         if (done > 1) assert.equal(appends[done - 2]!.next, null);
       }
       assert.equal(tracker.takeDone(), null);
@@ -68,7 +68,7 @@ Deno.test("CommitTracker agrees with a count over all replicas, and gives each a
   }));
 });
 
-Deno.test("CommitTracker.retract() removes what the log has taken back, and nothing else", () => {
+Deno.test("CommitTracker.retract() removes exactly the appends that the log rolled back", () => {
   const tracker = new CommitTracker<End>([1], at(0));
   for (const position of [2, 4, 6]) tracker.appended(at(position));
   tracker.acknowledge(1, 2);

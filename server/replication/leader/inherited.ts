@@ -1,5 +1,5 @@
 /**
- * Finds what a segment inherits from the sealed one that has it last: the table of producers, the queues, or their lists.
+ * Loads the state that a segment inherits from an earlier sealed segment: the producer table, queues or delay lists.
  *
  * @module
  */
@@ -21,29 +21,29 @@ import {
 } from "../segment/mod.ts";
 import type { SegmentContext } from "./segment_context.ts";
 
-/** Before the replicas are asked again. */
+/** Backoff between passes over the replicas. */
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 200 });
 
-/** What the search needs. */
+/** Dependencies of {@link readInherited}. */
 export type InheritedParts = Pick<
   SegmentContext,
   "clock" | "link" | "logger" | "metadata" | "nodeId" | "random" | "store" | "storedLogs"
 >;
 
-/** What to look for. */
+/** Describes where one kind of state is, and how to read it. */
 export interface Inheritance<T> {
-  /** For messages. */
-  readonly what: "producers" | "queues" | "delayed messages";
+  /** Names the state in errors and log lines. */
+  readonly what: "producer state" | "queue state" | "delay list";
   readonly segmentIn: (partition: PartitionInfo) => number | null;
-  /** Reads this node's replica, or the log in the bucket. */
-  readonly here: (log: BoundedLog, sealed: SealedEnd) => Promise<T>;
-  readonly there: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<T>;
+  /** Reads the state from the local replica or from the bucket. */
+  readonly readLocalLog: (log: BoundedLog, sealed: SealedEnd) => Promise<T>;
+  readonly readRemote: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<T>;
 }
 
 /**
- * `null`: no earlier segment has it, or all its replicas are lost.
+ * Loads inherited state. Returns `null` if no earlier segment has it, or if all replicas of that segment are lost.
  *
- * @throws {UnavailableError} if no replica can be read now.
+ * @throws {UnavailableError} if no replica is currently readable.
  */
 export async function readInherited<T>(
   parts: InheritedParts,
@@ -60,29 +60,29 @@ export async function readInherited<T>(
     if (found !== undefined) return found;
     if (clock.nowMs() >= deadlineMs) {
       throw new UnavailableError(
-        `the ${wanted.what} of ${partition} are known to segment ${sealed.number}, which can't be read now`,
+        `failed to load the ${wanted.what} of ${partition}: no replica of segment ${sealed.number} is readable`,
       );
     }
     await sleep(clock, BACKOFF.delayMs(failures, parts.random));
   }
 }
 
-/** Asks this node's replica first, and the bucket last. Returns `undefined` if another attempt may succeed. */
+/** Tries the local replica first and the bucket last. Returns `undefined` if a retry may succeed. */
 async function readFromAnyReplica<T>(
   { logger, metadata, nodeId, store, storedLogs }: InheritedParts,
   { partition, sealed }: { partition: string; sealed: SegmentInfo },
-  { here, there, what }: Inheritance<T>,
+  { readLocalLog, readRemote, what }: Inheritance<T>,
 ): Promise<T | null | undefined> {
   const target = { partition, segment: sealed.number };
   const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
   const isOwn = (id: number) => Number(id === nodeId);
-  // ⛔ A released segment is never taken for lost: the bucket's name may be wrong, or its directory not mounted.
+  // ⛔ Never treat an offloaded segment as lost: the bucket may be misconfigured, or its directory not mounted.
   let isLost = !isOffloaded(sealed);
   for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
     try {
-      if (node !== nodeId) return await there(node, target, end);
+      if (node !== nodeId) return await readRemote(node, target, end);
       const replica = store.get(segmentLogName(partition, sealed.number));
-      return await here(new BoundedLog(replica, end.length), end);
+      return await readLocalLog(new BoundedLog(replica, end.length), end);
     } catch (error) {
       const isGone = metadata.state.declaredLost.has(node) || !metadata.state.nodes.has(node);
       isLost &&= isGone || errorCodeOf(error) === "corrupt";
@@ -90,13 +90,13 @@ async function readFromAnyReplica<T>(
   }
   if (sealed.stored !== null && (isLost || isOffloaded(sealed))) {
     try {
-      return await here(new BoundedLog(mustBeStored(storedLogs, target), end.length), end);
+      return await readLocalLog(new BoundedLog(mustBeStored(storedLogs, target), end.length), end);
     } catch {
-      // The reader has logged why. Where all replicas are lost, appends don't wait for the bucket.
+      // The reader has logged the error. If all replicas are lost, appends don't wait for the bucket.
     }
   }
   if (!isLost) return undefined;
-  // Otherwise the partition would never serve such a producer, or a queue, again.
-  logger.log("error", `the ${what} of a partition are forgotten: no replica can be read`, target);
+  // Continue without the state. Otherwise the partition could never serve an idempotent producer or a queue again.
+  logger.log("error", `lost the ${what} of a partition: no replica is readable`, target);
   return null;
 }

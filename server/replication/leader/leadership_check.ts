@@ -1,94 +1,94 @@
 /**
- * The question that a leader asks before it says where a partition ends (spec/DECISIONS.md, 6).
+ * The leadership check that a leader runs before it reports a high watermark (docs/internals/partitions.md).
  *
- * Others may have sealed its segment a moment ago, and acknowledged entries in the next one. No clock excludes that.
- * ⛔ So a leader says where its partition ends only after a Raft majority has answered a read index that was asked after
- * the client's question. Its metadata has every earlier seal then, and it looks again whether it still leads.
+ * Other nodes may have just sealed its segment and acknowledged messages in the next one. No clock can rule that out.
+ * ⛔ A leader therefore reports the high watermark only after a Raft read index that started after the client's request
+ * arrived. Its metadata then includes every earlier seal, and it checks again that it is still the leader.
  *
  * @module
  */
 
 import type { Clock, Timer } from "../../../world/mod.ts";
 
-/** Those who wait for an answer look whether they still need it after so long, milliseconds. The time doubles. */
+/** Initial interval at which waiters poll whether they still need the result, in milliseconds. It doubles. */
 export const LEADERSHIP_POLL_MS_MIN = 10;
-/** The longest time between two looks, milliseconds. */
+/** Maximum poll interval, in milliseconds. */
 export const LEADERSHIP_POLL_MS_MAX = 250;
 
 /**
- * A question takes the processor time of several empty polls. So if {@link SHARED_BY_MIN} reads have shared a question, the
- * next question waits for so long, milliseconds. It is sent earlier when {@link SHARED_BY_ENOUGH} reads want it.
+ * Delay before the next check if at least {@link SHARED_BY_MIN} reads shared the last one, in milliseconds. A check
+ * costs as much CPU as several empty polls. The delay ends early when {@link SHARED_BY_MAX} reads are waiting.
  */
-const PAUSE_MS = 1;
+const DELAY_MS = 1;
 const SHARED_BY_MIN = 4;
-const SHARED_BY_ENOUGH = 24;
+const SHARED_BY_MAX = 24;
 
-/** One question. It serves all partitions of this node, and all clients that have asked before it was sent. */
+/** One leadership check. It covers all of the node's partitions, and all requests that arrived before it was sent. */
 export interface LeadershipCheck {
-  /** Whether this node's metadata has everything that was committed when the question was asked. */
-  readonly isAnswered: boolean;
+  /** Whether local metadata includes everything that was committed when the check was requested. */
+  readonly isConfirmed: boolean;
   /**
-   * Resolves with `isAnswered`: when there is an answer, when none will come, or when `isWanted` returns false. That is
-   * called now and then, with the question's age in milliseconds.
+   * Resolves with `isConfirmed` when the check succeeds or fails, or when `isWanted` returns false. `isWanted` is
+   * polled with the check's age in milliseconds.
    */
-  answer(isWanted: (ageMs: number) => boolean): Promise<boolean>;
+  wait(isWanted: (ageMs: number) => boolean): Promise<boolean>;
 }
 
-/** What a node gets that is the only voter: nothing is decided without it. */
-export const ANSWERED: LeadershipCheck = { isAnswered: true, answer: () => Promise.resolve(true) };
+/** The check of a sole voter. It always succeeds, because nothing can be committed without that node. */
+export const CONFIRMED: LeadershipCheck = { isConfirmed: true, wait: () => Promise.resolve(true) };
 
-/** What the questions need. */
+/** Dependencies of {@link LeadershipChecks}. */
 export interface LeadershipChecksParts {
   clock: Clock;
-  /** Whether this node leads Raft and is its only voter. */
+  /** Whether this node is the Raft leader and the only voter. */
   isAlone: () => boolean;
-  /** Resolves when this node has applied everything that was committed before the call. Rejects after some time. */
+  /** Resolves when this node has applied everything that was committed before the call. Rejects on timeout. */
   readIndex: () => Promise<unknown>;
 }
 
-/** One per node. While a question is on its way, all who ask share the next one. */
+/** Batches the node's leadership checks. Reads that arrive while a check is in flight share the next one. */
 export class LeadershipChecks {
   readonly #parts: LeadershipChecksParts;
-  /** ⛔ It has not been sent yet. The answer to one that has may be older than a seal that the client knows of. */
+  /** ⛔ The next check, not yet sent. A check in flight could miss a seal that the client has already observed. */
   #next: PendingLeadershipCheck | null = null;
-  #unanswered = 0;
-  /** How many want the next question. */
-  #askers = 0;
-  #pause: Timer | null = null;
+  #inFlight = 0;
+  /** Number of reads that wait for the next check. */
+  #waiters = 0;
+  #delay: Timer | null = null;
 
   constructor(parts: LeadershipChecksParts) {
     this.#parts = parts;
   }
 
-  /** Returns a question that is sent after this call. */
-  ask(): LeadershipCheck {
+  /** Returns a check that will be sent after this call. */
+  request(): LeadershipCheck {
     const { clock, isAlone } = this.#parts;
     if (this.#next !== null) {
-      if (++this.#askers === SHARED_BY_ENOUGH && this.#pause !== null) clock.soon(this.#endPause);
+      if (++this.#waiters === SHARED_BY_MAX && this.#delay !== null) clock.soon(this.#endDelay);
       return this.#next;
     }
-    if (isAlone()) return ANSWERED;
-    // The question before it may be lost, or the network slow: it doesn't wait for that one beyond its first look.
-    const question: PendingLeadershipCheck = new PendingLeadershipCheck(
+    if (isAlone()) return CONFIRMED;
+    // The previous check may be lost or slow, so this one is sent at its first poll at the latest.
+    const check: PendingLeadershipCheck = new PendingLeadershipCheck(
       clock,
-      () => this.#send(question),
+      () => this.#send(check),
     );
-    if (this.#unanswered === 0 && this.#pause === null) clock.soon(() => this.#send(question));
-    this.#askers = 1;
-    return this.#next = question;
+    if (this.#inFlight === 0 && this.#delay === null) clock.soon(() => this.#send(check));
+    this.#waiters = 1;
+    return this.#next = check;
   }
 
-  #send(question: PendingLeadershipCheck | null): void {
-    if (question === null || question !== this.#next) return;
+  #send(check: PendingLeadershipCheck | null): void {
+    if (check === null || check !== this.#next) return;
     this.#next = null;
-    this.#unanswered++;
-    const isShared = this.#askers >= SHARED_BY_MIN;
-    this.#askers = 0;
-    const end = (isAnswered: boolean) => {
-      this.#unanswered--;
-      question.end(isAnswered);
-      if (isShared && this.#askers < SHARED_BY_ENOUGH) {
-        this.#pause ??= this.#parts.clock.after(PAUSE_MS, this.#endPause);
+    this.#inFlight++;
+    const isShared = this.#waiters >= SHARED_BY_MIN;
+    this.#waiters = 0;
+    const end = (isConfirmed: boolean) => {
+      this.#inFlight--;
+      check.end(isConfirmed);
+      if (isShared && this.#waiters < SHARED_BY_MAX) {
+        this.#delay ??= this.#parts.clock.after(DELAY_MS, this.#endDelay);
         return;
       }
       this.#send(this.#next);
@@ -96,47 +96,47 @@ export class LeadershipChecks {
     this.#parts.readIndex().then(() => end(true), () => end(false));
   }
 
-  readonly #endPause = (): void => {
-    this.#pause?.cancel();
-    this.#pause = null;
+  readonly #endDelay = (): void => {
+    this.#delay?.cancel();
+    this.#delay = null;
     this.#send(this.#next);
   };
 }
 
 class PendingLeadershipCheck implements LeadershipCheck {
-  isAnswered = false;
+  isConfirmed = false;
   readonly #clock: Clock;
-  readonly #onLook: () => void;
+  readonly #onPoll: () => void;
   #ageMs = 0;
-  #look = Promise.withResolvers<void>();
-  /** `null`: it has ended. */
+  #poll = Promise.withResolvers<void>();
+  /** `null` once the check has completed. */
   #timer: Timer | null = null;
 
-  constructor(clock: Clock, onLook: () => void) {
+  constructor(clock: Clock, onPoll: () => void) {
     this.#clock = clock;
-    this.#onLook = onLook;
-    this.#lookAfter(LEADERSHIP_POLL_MS_MIN);
+    this.#onPoll = onPoll;
+    this.#pollAfter(LEADERSHIP_POLL_MS_MIN);
   }
 
-  async answer(isWanted: (ageMs: number) => boolean): Promise<boolean> {
-    while (this.#timer !== null && isWanted(this.#ageMs)) await this.#look.promise;
-    return this.isAnswered;
+  async wait(isWanted: (ageMs: number) => boolean): Promise<boolean> {
+    while (this.#timer !== null && isWanted(this.#ageMs)) await this.#poll.promise;
+    return this.isConfirmed;
   }
 
-  end(isAnswered: boolean): void {
-    this.isAnswered = isAnswered;
+  end(isConfirmed: boolean): void {
+    this.isConfirmed = isConfirmed;
     this.#timer?.cancel();
     this.#timer = null;
-    this.#look.resolve();
+    this.#poll.resolve();
   }
 
-  #lookAfter(delayMs: number): void {
+  #pollAfter(delayMs: number): void {
     this.#timer = this.#clock.after(delayMs, () => {
       this.#ageMs += delayMs;
-      this.#look.resolve();
-      this.#look = Promise.withResolvers();
-      this.#lookAfter(Math.min(this.#ageMs, LEADERSHIP_POLL_MS_MAX));
-      this.#onLook();
+      this.#poll.resolve();
+      this.#poll = Promise.withResolvers();
+      this.#pollAfter(Math.min(this.#ageMs, LEADERSHIP_POLL_MS_MAX));
+      this.#onPoll();
     });
   }
 }

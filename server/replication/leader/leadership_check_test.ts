@@ -5,7 +5,7 @@ import { LeadershipChecks } from "./leadership_check.ts";
 
 const ROUND_TRIP_MS = 0.25;
 
-/** When each question is sent, if so many ask at once, and so many more after `laterMs`. */
+/** Returns when each check is sent, for one group of concurrent reads and another after `laterMs`. */
 async function sentMs(
   first: number,
   later: number,
@@ -17,25 +17,25 @@ async function sentMs(
     times.push(clock.nowMs());
     return sleep(clock, ROUND_TRIP_MS);
   };
-  const questions = new LeadershipChecks({ clock, readIndex, isAlone: () => false });
-  const asked = Array.from({ length: first }, () => questions.ask());
+  const checks = new LeadershipChecks({ clock, readIndex, isAlone: () => false });
+  const asked = Array.from({ length: first }, () => checks.request());
   await clock.runFor(laterMs);
-  asked.push(...Array.from({ length: later }, () => questions.ask()));
+  asked.push(...Array.from({ length: later }, () => checks.request()));
   await clock.runFor(5);
-  assert(asked.every(({ isAnswered }) => isAnswered));
+  assert(asked.every(({ isConfirmed }) => isConfirmed));
   return times;
 }
 
-Deno.test("LeadershipChecks asks again at once for a few clients, and for very many", async () => {
+Deno.test("LeadershipChecks sends the next check immediately for few reads, and for very many", async () => {
   assert.deepEqual(await sentMs(2, 2), [0, ROUND_TRIP_MS]);
   assert.deepEqual(await sentMs(30, 30), [0, ROUND_TRIP_MS]);
 });
 
-Deno.test("LeadershipChecks waits a moment for more clients after a question that many have shared", async () => {
+Deno.test("LeadershipChecks delays the next check after one that many reads shared", async () => {
   assert.deepEqual(await sentMs(30, 2), [0, ROUND_TRIP_MS + 1]);
 });
 
-Deno.test("LeadershipChecks ends that pause when enough clients wait", async () => {
+Deno.test("LeadershipChecks ends that delay when enough reads are waiting", async () => {
   assert.deepEqual(await sentMs(30, 2, 0.5), [0, ROUND_TRIP_MS + 1]);
   assert.deepEqual(await sentMs(30, 30, 0.5), [0, 0.5]);
 });

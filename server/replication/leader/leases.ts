@@ -1,9 +1,9 @@
 /**
- * Leases: whether this node may append to the segments that it leads, here and now (spec/DESIGN.md §6).
+ * Leader leases, which determine whether this node may currently append (docs/internals/replication.md).
  *
- * It may if metadata names it as the leader, and if it has heard from a Raft majority recently. This file checks the
- * second condition; `segments.ts` follows the first. A lease makes a leader that is cut off stop early. ⛔ Safety never
- * rests on it.
+ * A node may append if metadata names it as the leader, and it has had recent contact with the Raft quorum. This file
+ * checks the second condition, and `segments.ts` the first. A lease stops an isolated leader early. ⛔ Safety never
+ * depends on it.
  *
  * @module
  */
@@ -12,34 +12,34 @@ import type { Clock, Logger, Timer } from "../../../world/mod.ts";
 import { LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
 import type { SegmentEvents } from "../segment/mod.ts";
 
-/** How much too early a timer may fire, milliseconds. */
+/** Margin for a timer that fires early, in milliseconds. */
 const LEASE_RESOLUTION_MS = 2;
 
-/** What leases are made from. */
+/** Dependencies of {@link Leases}. */
 export interface LeasesParts {
   clock: Clock;
   logger: Logger;
-  /** How long ago this node heard from a Raft majority, milliseconds. */
+  /** Time since the last contact with the Raft quorum, in milliseconds. */
   quorumContactMs: () => number;
   events?: SegmentEvents | undefined;
 }
 
 /**
- * Checks whether leases are valid: when they would end, every {@link LEASE_CHECK_MS} while they are not valid, and
- * whenever `check` is called.
+ * Tracks whether the node's leases are valid. It checks when they are due to expire, every {@link LEASE_CHECK_MS} while
+ * they are invalid, and whenever `check` is called.
  */
 export class Leases {
   readonly #parts: LeasesParts;
   #isValid = false;
-  /** What the log says of the majority; `null`: this node hasn't heard it since its start. */
-  #logged: "heard" | "lost" | null = null;
+  /** The last logged state of quorum contact, or `null` if there has been no contact since startup. */
+  #logged: "contact" | "lost" | null = null;
   #timer: Timer | null = null;
 
   constructor(parts: LeasesParts) {
     this.#parts = parts;
   }
 
-  /** As of the last check. The append path reads this field, and no clock. */
+  /** The result of the last check. It is cached so that the append path doesn't read the clock. */
   get isValid(): boolean {
     return this.#isValid;
   }
@@ -54,35 +54,37 @@ export class Leases {
     this.#timer = clock.after(nextMs, () => this.start());
   }
 
-  /** The state of Raft changed. */
+  /** Re-evaluates the leases. Called when the Raft state changes. */
   check(): void {
     const isValid = this.#parts.quorumContactMs() <= LEASE_MS;
     if (isValid !== this.#isValid) this.#become(isValid);
   }
 
-  /** Metadata changed, and so did the segments that leases are for. */
+  /** Re-evaluates the leases after a metadata change, which may change the segments that they cover. */
   metadataChanged(): void {
     const isValid = this.#parts.quorumContactMs() <= LEASE_MS;
     if (isValid || this.#isValid) this.#become(isValid);
   }
 
-  /** Ends all leases. */
+  /** Invalidates all leases. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = null;
     if (this.#isValid) this.#become(false);
   }
 
-  /** A loss counts if it lasts until the next check: when a cluster grows, its new majority answers a moment later. */
+  /**
+   * Logs a loss only if it lasts until the next check: after a voter is added, the new quorum responds with a delay.
+   */
   #logChange(wasValid: boolean): void {
     const { logger } = this.#parts;
     if (this.#isValid) {
       if (this.#logged === "lost") {
-        logger.log("info", "this node hears a majority of the nodes again");
+        logger.log("info", "regained contact with the quorum");
       }
-      this.#logged = "heard";
-    } else if (!wasValid && this.#logged === "heard") {
-      logger.log("warn", "this node hears no majority of the nodes: it takes no messages");
+      this.#logged = "contact";
+    } else if (!wasValid && this.#logged === "contact") {
+      logger.log("warn", "lost contact with the quorum; rejecting writes");
       this.#logged = "lost";
     }
   }

@@ -4,34 +4,34 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
 import { Leases } from "./leases.ts";
 
-Deno.test("Leases logs once that the majority is lost, and once that it is back", async () => {
+Deno.test("Leases logs the loss and the return of quorum contact once each", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
   const logger = { log: (_level, line) => void lines.push(line) } as Partial<Logger> as Logger;
-  let heardMs = -Infinity;
-  const leases = new Leases({ clock, logger, quorumContactMs: () => clock.nowMs() - heardMs });
+  let lastSeenMs = -Infinity;
+  const leases = new Leases({ clock, logger, quorumContactMs: () => clock.nowMs() - lastSeenMs });
   leases.start();
   await clock.runFor(LEASE_MS);
   assert.deepEqual([leases.isValid, lines], [false, []], "a node that starts has lost nothing");
-  heardMs = clock.nowMs();
+  lastSeenMs = clock.nowMs();
   await clock.runFor(LEASE_MS / 2);
 
-  // A new majority that answers soon.
-  const beforeMs = heardMs;
-  heardMs = -Infinity;
+  // A new quorum that responds after a short delay.
+  const beforeMs = lastSeenMs;
+  lastSeenMs = -Infinity;
   leases.check();
   assert.equal(leases.isValid, false);
-  heardMs = beforeMs;
+  lastSeenMs = beforeMs;
   leases.check();
   assert.deepEqual([leases.isValid, lines], [true, []]);
 
   await clock.runFor(3 * LEASE_MS);
   assert.equal(leases.isValid, false);
   assert.deepEqual(lines.splice(0), [
-    "this node hears no majority of the nodes: it takes no messages",
+    "lost contact with the quorum; rejecting writes",
   ]);
-  heardMs = clock.nowMs();
+  lastSeenMs = clock.nowMs();
   await clock.runFor(2 * LEASE_CHECK_MS);
   leases.stop();
-  assert.deepEqual(lines, ["this node hears a majority of the nodes again"]);
+  assert.deepEqual(lines, ["regained contact with the quorum"]);
 });

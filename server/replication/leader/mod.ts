@@ -1,8 +1,8 @@
 /**
- * The segments that this node leads. `segments.ts` opens and ends them as metadata says, and `open_segment.ts` is one
- * of them, up to its planned seal. Its parts: the writer (`segment_writer.ts`), which records are committed
- * (`commit_tracker.ts`), the batches of Kafka clients (`batch_appender.ts`), the streams to the followers
- * (`replica_feed.ts`), and the shared cursor (`shared_cursor.ts`). Uses `segment/` and `follower/`.
+ * The leader side of replication. `segments.ts` opens and closes segments according to metadata. `open_segment.ts`
+ * manages one segment until its rollover. Its components are the writer (`segment_writer.ts`), commit tracking
+ * (`commit_tracker.ts`), producer state (`batch_appender.ts`), the streams to the followers (`replica_feed.ts`), and
+ * the shared cursor (`shared_cursor.ts`). Uses `segment/` and `follower/`.
  *
  * @module
  */

@@ -1,6 +1,5 @@
 /**
- * An open segment on its leader: the writer, the streams to the other replicas, the shared cursor, and the planned
- * seal.
+ * An open segment on its leader: the writer, the streams to the followers, the shared cursor, and the rollover.
  *
  * @module
  */
@@ -37,34 +36,31 @@ import { ReplicaStreams } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
 import { SharedCursor } from "./shared_cursor.ts";
 
-/** How long to wait before a failed seal is proposed again, milliseconds. */
+/** Backoff before a failed seal is proposed again, in milliseconds. */
 const SEAL_RETRY_MS = 50;
 
 /**
- * An earlier date is wrong: this program did not exist then. The machine has lost its date, for example with its
- * battery.
+ * An earlier wall-clock time predates this program. It means that the clock is unset, for example by a dead battery.
  */
 const NEVER_SET_BEFORE_MS = Date.UTC(2025, 0, 1);
 
-/** One per open segment that metadata assigns to this node epoch. */
+/** Owns the components of one open segment that metadata assigns to this node epoch. Created by `Segments`. */
 export class OpenSegment {
   readonly writer: SegmentWriter;
   readonly #context: SegmentContext;
   readonly #partition: string;
   readonly #info: SegmentInfo;
-  /** Where the shared cursor stood when the segment was opened here. */
+  /** Offset of the shared cursor when the segment was opened. */
   readonly #cursorStart: number;
   readonly #streams: ReplicaStreams;
   readonly #onBusy: (segment: OpenSegment) => void;
   readonly #emit: SegmentEmitter;
-  // Created by their getters, since thousands of segments may never need them.
+  // Created lazily, since thousands of segments may never need them.
   #batches: BatchAppender | null = null;
   #cursor: SharedCursor | null = null;
   #sealing: Promise<void> | null = null;
   #isEnded = false;
-  /**
-   * When the first entry came, milliseconds since 1970, as far as `isOlderThan()` has noticed. `null`: there was none.
-   */
+  /** Wall-clock time at which `isOlderThan()` first observed a message, in milliseconds. `null` until then. */
   #filledMs: number | null;
 
   private constructor(context: SegmentContext, partition: string, opened: OpenedReplica) {
@@ -86,10 +82,11 @@ export class OpenSegment {
   }
 
   /**
-   * Opens this node's replica of the partition's open segment for writing.
+   * Opens the local replica of the partition's open segment for writing.
    *
-   * ⛔ Metadata names this node epoch as the leader. Only a replica set of one can hold records of an earlier node
-   * epoch (spec/DESIGN.md §6, "A writer never resumes"): no other node can have different records at their positions.
+   * ⛔ Metadata must name this node epoch as the leader. A writer never resumes a replicated segment. Only a sole
+   * replica can contain records from an earlier node epoch, since no other node can have different records at their
+   * positions.
    */
   static async open(
     context: SegmentContext,
@@ -97,7 +94,7 @@ export class OpenSegment {
     own: { log: Log; onBusy: (segment: OpenSegment) => void },
   ): Promise<OpenSegment> {
     const { log, onBusy } = own;
-    // ⛔ Look this up before the first wait: after it, the partition may have a later open segment with another log.
+    // ⛔ Look this up before the first await: afterwards the partition may have a newer open segment with another log.
     const info = openSegmentOf(partition);
     const inherited = partition.cursor;
     const transactions = inheritedTransactions(partition);
@@ -105,8 +102,11 @@ export class OpenSegment {
       info.leaderNodeEpoch === context.nodeEpoch,
       "only the node epoch that metadata names may write",
     );
-    assert(log.endPosition === 0 || info.replicas.length === 1, "a shared segment begins empty");
-    // Records that recovery found may be in the page cache only. Make them durable before they count as committed.
+    assert(
+      log.endPosition === 0 || info.replicas.length === 1,
+      "a replicated segment must be empty when it is opened",
+    );
+    // Recovered records may be only in the page cache. Sync them before they count as committed.
     if (log.endPosition > log.startPosition) await log.sync();
     const record = await log.lastControl();
     const control = record === null
@@ -119,24 +119,24 @@ export class OpenSegment {
       bytesMax: segmentBytesOf(partition.topic, context.limits.bytes),
       timestampMsMax: await largestTimestampOf(log),
       control,
-      // An earlier node epoch wrote the first entry. That was after the last seal that metadata knows.
+      // An earlier node epoch wrote the first message, at some time after the previous seal.
       filledMs: log.endPosition > 0 ? partition.segments.at(-2)?.sealedMs ?? 0 : null,
       onBusy,
     });
   }
 
-  /** Appends the cluster's own entries, all or none. Resolves when they are committed. @throws like `BatchAppender.append`. */
+  /** Appends internal messages atomically, and resolves when they are committed. Throws like `BatchAppender.append`. */
   appendKeyedMessages(entries: KeyedMessages): Promise<unknown> {
     const { coarseClock, values } = this.#context;
     return this.batches.append(values.pack(entries, values.dateMs(coarseClock.nowMs())));
   }
 
-  /** Appends record batches. All messages pass it. */
+  /** The appender for record batches. All messages are appended through it. */
   get batches(): BatchAppender {
     return this.#batches ??= this.#makeAppender();
   }
 
-  /** Apart, since a function that makes another one saves its variables for that at each call. */
+  /** Separate from the getter, because a function that creates closures allocates their context on every call. */
   #makeAppender(): BatchAppender {
     const context = this.#context;
     const appender = new BatchAppender({
@@ -156,7 +156,7 @@ export class OpenSegment {
     return appender;
   }
 
-  /** Reads and appends the records with the partition's queues. */
+  /** Reads and appends the partition's queue state records. */
   get queues(): QueueRecords {
     return new QueueRecords(this.#context, { target: this.#target, writer: this.writer });
   }
@@ -177,7 +177,7 @@ export class OpenSegment {
     });
   }
 
-  /** How far the shared cursor has come, as far as that is committed. */
+  /** The committed offset of the shared cursor. */
   get cursorOffset(): number {
     return this.#cursor?.committed ?? this.#cursorStart;
   }
@@ -187,30 +187,30 @@ export class OpenSegment {
     return this.#info.number;
   }
 
-  /** Offset of the segment's first entry in the partition. */
+  /** Offset of the segment's first message in the partition. */
   get baseOffset(): number {
     return this.#info.baseOffset;
   }
 
-  /** One past the last committed entry that can be read here, as an offset in the partition. */
+  /** The partition offset after the last committed message that is readable locally. */
   get readableEndOffset(): number {
     return this.#info.baseOffset + this.writer.readableOffset;
   }
 
   /**
-   * One past the last committed entry, as an offset in the partition. Other replicas may return it to clients before it
-   * can be read here.
+   * The partition offset after the last committed message. Followers may serve that message before it is readable
+   * locally.
    */
   get highWatermark(): number {
     return this.#info.baseOffset + this.writer.committedOffset;
   }
 
-  /** What is undecided and aborted at {@link highWatermark}. */
+  /** The transaction state at {@link highWatermark}. */
   get transactions(): TransactionSummary {
     return this.writer.committedTransactions;
   }
 
-  /** Offset of the first message that is undecided, or {@link highWatermark}. */
+  /** The first unstable offset, or {@link highWatermark} if no transaction is open. */
   get lastStableOffset(): number {
     return this.transactions.firstUnstableOffset ?? this.highWatermark;
   }
@@ -220,39 +220,39 @@ export class OpenSegment {
   }
 
   /**
-   * The planned rollover (spec/DESIGN.md §6). Closes the writer, waits until everything accepted is committed or
-   * refused, and proposes a seal with exactly the committed count. Repeats that until metadata shows the seal.
-   * `nextLeader` should lead the next segment; `null`: the node that placement chooses.
+   * Performs a rollover. Closes the writer, waits until every accepted append is committed or rejected, and proposes a
+   * seal at exactly the committed count. Retries until metadata has the seal. `nextLeader` is the preferred leader of
+   * the next segment; with `null`, replica placement chooses one.
    */
   seal(nextLeader: number | null = null): Promise<void> {
     this.#sealing ??= this.#seal(nextLeader);
     return this.#sealing;
   }
 
-  /** Whether this node has begun to seal it. */
-  get isSealedHere(): boolean {
+  /** Whether this node has started to seal the segment. */
+  get isSealingLocally(): boolean {
     return this.#sealing !== null;
   }
 
-  /** Called regularly: begins a recovery or a seal that is due and hasn't begun, and forgets silent producers. */
+  /** Starts a recovery or a seal if one is due, and expires idle producers. Called periodically. */
   check(): void {
     this.#batches?.check();
     if (this.writer.isAbandoned && !this.#hasSealStarted()) {
       requestRecovery(this.#context, this.#target);
-    } // A replica that became uncertain refuses this segment, and takes part again in the next.
-    else if (this.writer.isFull || this.#streams.isRefused) this.seal();
+    } // A replica that became uncertain rejects this segment, but can follow the next one.
+    else if (this.writer.isFull || this.#streams.isRejected) this.seal();
     else this.loadFirstUnstableOffset();
   }
 
   /**
-   * Reads the table of producers if a transaction may be open, and writes it into this segment. A recovery may only have
-   * guessed what is undecided, and reports name the producer. After a failure the regular check tries again.
+   * Loads the producer table and writes it to this segment if a transaction may be open. A recovery may only have
+   * estimated the first unstable offset, and status reports need the producer. The periodic check retries failures.
    */
   loadFirstUnstableOffset(): void {
     if (this.transactions.firstUnstableOffset !== null) this.batches.carryOver().catch(() => {});
   }
 
-  /** Called regularly: whether the segment's first entry is at least this old. `nowMs`: the date. */
+  /** Whether the segment's first message is at least `ageMs` old. Call it periodically, with the wall-clock time. */
   isOlderThan(ageMs: number, nowMs: number): boolean {
     if (this.writer.committedOffset === 0) return false;
     this.#filledMs = Math.min(this.#filledMs ?? nowMs, nowMs);
@@ -260,8 +260,8 @@ export class OpenSegment {
   }
 
   /**
-   * Called several times a second while the segment is busy. Ends appends that waited too long, and frees memory.
-   * Returns true if there is nothing left to do: everything is committed, and all replicas that can be reached have it.
+   * Times out appends and frees memory. Called several times per second while the segment is busy. Returns true if the
+   * segment is idle: all records are committed, and have been sent to all reachable followers.
    */
   maintain(nowMs: number): boolean {
     this.writer.expire(nowMs);
@@ -273,14 +273,14 @@ export class OpenSegment {
     return isIdle;
   }
 
-  /** Whether all replicas that can be reached were told how much is committed. */
+  /** Whether the high watermark has been sent to all reachable followers. */
   get isCommitPropagated(): boolean {
     return this.#isEnded || this.#streams.isCommitPropagated;
   }
 
-  /** Tells the other replicas how much is committed, so that they can return it to clients. */
-  inform(): void {
-    this.#streams.inform();
+  /** Sends the high watermark to the followers, so that they can serve reads up to it. */
+  propagateCommit(): void {
+    this.#streams.propagateCommit();
   }
 
   /** Whether {@link end} was called. */
@@ -288,7 +288,7 @@ export class OpenSegment {
     return this.#isEnded;
   }
 
-  /** ⛔ This node may no longer write the segment. From here on it acknowledges nothing. */
+  /** ⛔ Stops writing, because this node no longer leads the segment. No append is acknowledged after this call. */
   end(reason: string): void {
     this.#isEnded = true;
     this.writer.abandon(reason, this.#sealedEnd());
@@ -296,15 +296,15 @@ export class OpenSegment {
     this.#batches?.close();
   }
 
-  /** Where metadata has it sealed. `null`: nowhere yet, or nobody can say. */
+  /** The sealed end according to metadata. `null` if the segment isn't sealed, or its end can't be determined. */
   #sealedEnd(): SegmentEnd | null {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     const sealed = partition && segmentOf(partition, this.number);
-    // ⛔ After compaction its length has no control records. A cursor's move that the seal has kept would count as cut off.
+    // ⛔ A compacted segment's length excludes control records. A retained cursor move would appear to be truncated.
     if (sealed !== undefined && sealed.generation > 0) return null;
     const { count = null, length = null } = sealed ?? {};
     if (count !== null && length !== null) return { offset: count, position: length };
-    // A sealed segment without entries isn't listed. It may have had control records.
+    // Metadata omits a sealed segment without messages. It may have had control records.
     const next = partition && segmentOf(partition, this.number + 1);
     return next?.baseOffset === this.baseOffset ? { offset: 0, position: Infinity } : null;
   }
@@ -317,9 +317,9 @@ export class OpenSegment {
     } catch {
       return; // abandoned: a recovery seals it
     }
-    // Otherwise the move in flight waits for this seal, and isn't part of the segment.
-    if (!this.writer.isCutShort) await this.#cursor?.settled();
-    // If a recovery has fenced this node, the recovery takes the count. This node may not know of its seal yet.
+    // After an early seal, the cursor move in flight isn't part of the segment, and is itself waiting for this seal.
+    if (!this.writer.isSealedEarly) await this.#cursor?.settled();
+    // If a recovery has fenced this node, the recovery determines the count. Its seal may not be in local metadata yet.
     while (!this.#hasSealStarted() && !this.writer.isAbandoned) {
       try {
         await rolloverJob.track(this.#proposeSeal(nextLeader), this.#partition);
@@ -335,9 +335,9 @@ export class OpenSegment {
   #proposeSeal(nextLeader: number | null): Promise<void> {
     const { clock, metadata, placeNext, nodeEpoch } = this.#context;
     const next = placeNext(metadata.state.partitions.get(this.#partition)!, nextLeader);
-    const { committed, control, isCutShort } = this.writer;
+    const { committed, control, isSealedEarly } = this.writer;
     const { bytes, offset: count, position: length } = committed;
-    const cursor = isCutShort ? control.cursor : this.#cursor?.carriedOver ?? this.#cursorStart;
+    const cursor = isSealedEarly ? control.cursor : this.#cursor?.carriedOver ?? this.#cursorStart;
     this.#emit?.({ kind: "takeCount", count, length, cursor });
     return metadata.propose({
       kind: "sealSegment",
@@ -358,7 +358,7 @@ export class OpenSegment {
       firstUnstableOffset: control.transactions.firstUnstableOffset,
       abortedFrom: control.transactions.abortedFrom,
       sealedMs: wallStamp(clock),
-      timestampMsMax: isCutShort ? -1 : this.writer.timestampMsMax,
+      timestampMsMax: isSealedEarly ? -1 : this.writer.timestampMsMax,
     });
   }
 
@@ -366,7 +366,7 @@ export class OpenSegment {
     return { partition: this.#partition, segment: this.number };
   }
 
-  /** Whether the segment is sealed, or a recovery has begun to seal it. */
+  /** Whether the segment is sealed, or a recovery has started to seal it. */
   #hasSealStarted(): boolean {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     if (partition === undefined) return true;
@@ -399,8 +399,8 @@ export class OpenSegment {
 }
 
 /**
- * Asks for a recovery of a segment that this node can't write. The Raft leader's node starts it once metadata shows
- * that the seal has begun.
+ * Requests the recovery of a segment that this node can't write. The Raft leader starts the recovery once metadata
+ * marks the segment as sealing.
  */
 export async function requestRecovery(
   { events, metadata, warnings }: Pick<SegmentContext, "events" | "metadata" | "warnings">,
@@ -410,33 +410,33 @@ export async function requestRecovery(
   try {
     await metadata.propose({ kind: "beginSeal", ...target });
   } catch (error) {
-    warnings.add("notAsked", target, { reason: (error as Error).message });
+    warnings.add("recoveryNotRequested", target, { reason: (error as Error).message });
   }
 }
 
-/** The earliest date that it may be, milliseconds since 1970. */
+/** A lower bound of the current wall-clock time, in milliseconds since the Unix epoch. */
 export function earliestWallMs(clock: SegmentClock): number {
   return clock.earliestWallMs?.() ?? clock.wallMs();
 }
 
-/** The date of a seal, milliseconds since 1970. 0 if the clock was never set. */
+/** The timestamp for a seal, in milliseconds since the Unix epoch. 0 if the clock is unset. */
 export function wallStamp(clock: Clock): number {
   const wallMs = Math.round(clock.wallMs());
   return wallMs < NEVER_SET_BEFORE_MS ? 0 : wallMs;
 }
 
 interface OpenedReplica {
-  /** The same string for all its partitions. */
+  /** The topic name. All partitions share one string instance. */
   topic: string;
   info: SegmentInfo;
   log: Log;
-  /** It is sealed with so many bytes. */
+  /** Size at which the segment is sealed, in bytes. */
   bytesMax: number;
-  /** The largest timestamp in it; -1 if there is none. */
+  /** The maximum timestamp in the log, or -1 if there is none. */
   timestampMsMax: number;
-  /** What the last control record says. */
+  /** The state in the last control record. */
   control: Control;
-  /** `null`: there is no first entry yet. */
+  /** Estimated wall-clock time of the first message, or `null` if the log is empty. */
   filledMs: number | null;
   /** Called when the segment needs `maintain()` again. */
   onBusy: (segment: OpenSegment) => void;

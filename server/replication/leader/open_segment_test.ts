@@ -10,7 +10,7 @@ import {
 } from "../../../tests/helpers/metadata/mod.ts";
 import type { SegmentContext } from "./segment_context.ts";
 
-/** Metadata in which node 1, with its first node epoch, leads a partition that only it holds. */
+/** Metadata in which node 1, in its first node epoch, leads an unreplicated partition. */
 function setUp() {
   const state = stateAfter([registration(1, { nodeEpoch: "epoch" }), creation()]);
   const seal = sealing(1, 5, {
@@ -28,7 +28,7 @@ function setUp() {
   return { partition: state.partitions.get("t")!, sealFirst, context };
 }
 
-Deno.test("OpenSegment.open() opens the segment that it was called for, even if metadata changes meanwhile", async () => {
+Deno.test("OpenSegment.open() opens the requested segment even if metadata changes concurrently", async () => {
   const { partition, sealFirst, context } = setUp();
   const log = fake<Log>({
     startPosition: 0,
@@ -44,7 +44,7 @@ Deno.test("OpenSegment.open() opens the segment that it was called for, even if 
   assert.equal(opened.cursor.committed, 0);
 });
 
-Deno.test("OpenSegment.end() takes no length from a segment that compaction has replaced", async () => {
+Deno.test("OpenSegment.end() ignores the length of a segment that compaction has replaced", async () => {
   const { partition, sealFirst, context } = setUp();
   const state = { partitions: new Map([["t", partition]]) };
   const log = { startPosition: 0, endPosition: 0, lastControl: () => Promise.resolve(null) };
@@ -58,7 +58,7 @@ Deno.test("OpenSegment.end() takes no length from a segment that compaction has 
   opened.writer.abandon = (_reason, end) => void ends.push(end);
   sealFirst();
   opened.end("it was sealed");
-  // The sixth record was a cursor's move. Its `GET` must not hear that nothing was taken.
+  // The sixth record was a cursor move. Its `GET` must not report that nothing was consumed.
   partition.segments[0] = { ...partition.segments[0]!, generation: 1, length: 5 };
   opened.end("it was sealed");
   assert.deepEqual(ends, [{ offset: 5, position: 6 }, null]);

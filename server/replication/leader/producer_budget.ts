@@ -1,9 +1,9 @@
 /**
- * Bounds the memory of all producer tables of a node. A table follows from its partition's log, so an idle one can be
- * dropped, and read again when it is needed.
+ * Bounds the memory of a node's producer tables. A table is derived from its partition's log, so an idle table can be
+ * evicted and reloaded on demand.
  *
- * ⛔ It drops whole tables, never single producers: a producer that is forgotten early can store a batch twice. So the limit is
- * soft. Tables that are in use stay, whatever their size.
+ * ⛔ It evicts only complete tables, because a producer that is evicted early could store a duplicate. The limit is
+ * therefore soft: active tables are retained regardless of their size.
  *
  * @module
  */
@@ -12,14 +12,14 @@ import type { Clock } from "../../../world/mod.ts";
 import { counter, defineMetrics, highestUse, type Metrics } from "../../metrics/mod.ts";
 import { PRODUCERS_MAX } from "../segment/producer_table.ts";
 
-/** A table stays for at least this long after its last use, in milliseconds. It limits how often a table is read again. */
+/** Minimum idle time before a table can be evicted, in milliseconds. It limits how often a table is reloaded. */
 export const TABLE_IDLE_MS_MIN = 5000;
-/** Tables that one call looks at. The next use of any table continues, and so does the regular check. */
-const LOOKS_MAX = 256;
+/** Maximum number of tables that one call scans. The next use of a table, or the periodic check, continues the scan. */
+const SCANNED_MAX = 256;
 
 /** The owner of a table. */
 export interface TableOwner {
-  /** Drops the table, unless that is unsafe now. Returns whether it did. */
+  /** Evicts the table if that is currently safe. Returns whether it did. */
   maybeDropTable(): boolean;
 }
 
@@ -36,7 +36,7 @@ interface Entry {
   usedMs: number;
 }
 
-/** Counts the loaded tables, and drops the least recently used ones above the limit. `BatchAppender`s call it. */
+/** Tracks the loaded tables, and evicts the least recently used ones above the limit. Called by `BatchAppender`. */
 export class ProducerBudget {
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #bytesMax: number;
@@ -53,9 +53,10 @@ export class ProducerBudget {
     }),
     {
       limit: "partition_producers",
-      what: "idempotent producers of one partition",
-      advice: "At the limit it forgets some early, and their retries can be stored twice. " +
-        "Look for an application that creates a producer for each message",
+      what: "idempotent producers per partition",
+      advice:
+        "At the limit, producers are evicted early and their retries can create duplicates. " +
+        "Check for an application that creates a new producer for each message",
       max: PRODUCERS_MAX,
       use: () => highestUse(this.#entries.values().map(({ size }) => ({ used: size }))),
     },
@@ -71,14 +72,14 @@ export class ProducerBudget {
     return this.#usedBytes;
   }
 
-  /** Notes that the owner uses its table now. Other tables may be dropped. */
+  /** Marks the owner's table as most recently used. May evict other tables. */
   markUsed(owner: TableOwner, table: TableSize): void {
     const entry = this.#entries.get(owner) ?? { memoryBytes: 0, size: 0, usedMs: 0 };
     this.#moveToEnd(owner, entry);
     this.updateSize(owner, table);
   }
 
-  /** Notes the size of the owner's table. Idle tables may be dropped, this one included. */
+  /** Records the size of the owner's table. May evict idle tables, including this one. */
   updateSize(owner: TableOwner, { memoryBytes, size }: TableSize): void {
     const entry = this.#entries.get(owner);
     if (entry === undefined) return;
@@ -88,7 +89,7 @@ export class ProducerBudget {
     if (this.#usedBytes > this.#bytesMax) this.#dropIdle();
   }
 
-  /** The owner has no table any more. */
+  /** Stops tracking the owner's table. */
   remove(owner: TableOwner): void {
     this.#usedBytes -= this.#entries.get(owner)?.memoryBytes ?? 0;
     this.#entries.delete(owner);
@@ -105,7 +106,7 @@ export class ProducerBudget {
     let looks = 0;
     for (const [owner, entry] of this.#entries) {
       const isDone = this.#usedBytes <= this.#bytesMax || entry.usedMs > idleBeforeMs;
-      if (isDone || ++looks > LOOKS_MAX) return;
+      if (isDone || ++looks > SCANNED_MAX) return;
       if (owner.maybeDropTable()) {
         this.remove(owner);
         this.#droppedTables++;

@@ -2,11 +2,11 @@ import { partValue } from "../../../tests/helpers/metric_value.ts";
 import assert from "node:assert/strict";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 
-Deno.test("ProducerBudget drops the least recently used tables, and only as many as it must", async () => {
+Deno.test("ProducerBudget evicts the least recently used tables, and only as many as necessary", async () => {
   let nowMs = 0;
   const budget = new ProducerBudget({ nowMs: () => nowMs }, 400);
   const dropped: number[] = [];
-  // Table 1 can't be dropped.
+  // Table 1 can't be evicted.
   const owners = [0, 1, 2, 3, 4].map((id) => (
     { maybeDropTable: () => id !== 1 && dropped.push(id) > 0 }
   ));
@@ -16,7 +16,7 @@ Deno.test("ProducerBudget drops the least recently used tables, and only as many
   nowMs += TABLE_IDLE_MS_MIN;
   use(4);
   assert.deepEqual([dropped, budget.usedBytes], [[2], 400]);
-  // A table in use stays, also above the limit.
+  // An active table is retained, even above the limit.
   use(4, 1000);
   assert.deepEqual([dropped, budget.usedBytes], [[2, 3, 0], 1100]);
   assert.deepEqual([

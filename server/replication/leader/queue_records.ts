@@ -1,6 +1,6 @@
 /**
- * The records with a partition's queues, for the leader of its open segment. The last snapshot and the changes
- * after it are their whole state. Their content is the business of `server/features/queues/`.
+ * Leader-side access to a partition's queue state records. The last snapshot and the changes after it form the complete
+ * state. `server/features/queues/` defines their content.
  *
  * @module
  */
@@ -17,17 +17,17 @@ import { readInherited } from "./inherited.ts";
 import type { SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
-/** A record with only this byte stands for one whose replicas are all lost. No other one begins with it. */
+/** A one-byte record that replaces queue state whose replicas are all lost. No other record starts with this byte. */
 export const LOST_QUEUES = 0;
 
-/** Identifies a record of the queues. The position alone doesn't: a log takes failed appends back. */
+/** Identifies a queue state record. The position alone is ambiguous, because a log rolls back failed appends. */
 export interface RecordLocation {
   readonly segment: number;
   readonly position: number;
-  readonly takenBack: number;
+  readonly rollbacks: number;
 }
 
-/** For one open segment. */
+/** Reads and appends the queue state records of one open segment. Called by the queues feature. */
 export class QueueRecords {
   readonly #context: SegmentContext;
   readonly #target: SegmentTarget;
@@ -40,7 +40,7 @@ export class QueueRecords {
   }
 
   /**
-   * Returns the last snapshot and the changes after it; no bytes if there is none, or {@link LOST_QUEUES}.
+   * Returns the last snapshot and the changes after it, no bytes if there is no state, or {@link LOST_QUEUES}.
    *
    * @throws {NotLeaderError | SegmentClosedError | UnavailableError}
    */
@@ -50,7 +50,7 @@ export class QueueRecords {
       writer.recordRollback();
       const { queuesAt } = writer.control;
       const found = queuesAt === null ? await this.#inherited() : await this.#own(queuesAt);
-      // ⛔ Meanwhile the record may have been carried over and its segment deleted. Then nothing was found.
+      // ⛔ During the read, the record may have been carried over and its segment deleted. The result is then invalid.
       writer.mustAccept();
       if (writer.control.queuesAt === queuesAt) return found;
     }
@@ -58,10 +58,10 @@ export class QueueRecords {
 
   async #own(position: number): Promise<Uint8Array> {
     await this.#writer.allCommitted();
-    return await this.#readOwn(position);
+    return await this.#readLocal(position);
   }
 
-  #readOwn(position: number): Promise<Uint8Array> {
+  #readLocal(position: number): Promise<Uint8Array> {
     return readQueues(new BoundedLog(this.#writer.log, position + 1), position);
   }
 
@@ -79,54 +79,56 @@ export class QueueRecords {
   ): Promise<Uint8Array | null> {
     const { link } = this.#context;
     return readInherited(this.#context, this.#target, {
-      what: position === null ? "queues" : "delayed messages",
+      what: position === null ? "queue state" : "delay list",
       segmentIn,
-      here: (log) => readQueues(log, position),
-      there: (node, target, { length }) => link.queues(node, target, { length, position }),
+      readLocalLog: (log) => readQueues(log, position),
+      readRemote: (node, target, { length }) => link.queues(node, target, { length, position }),
     });
   }
 
   /**
-   * Returns a committed part of a list. `null`: its segment was trimmed, or all replicas are lost.
+   * Returns a committed part of a delay list, or `null` if its segment was deleted or all replicas are lost.
    *
    * @throws {UnavailableError | CorruptionError}
    */
   readPart(
     { position, segment }: { segment: number; position: number },
   ): Promise<Uint8Array | null> {
-    if (segment === this.#target.segment) return this.#readOwn(position);
-    // A compacted log has other records at these positions.
+    if (segment === this.#target.segment) return this.#readLocal(position);
+    // In a compacted log, these positions refer to different records.
     return this.#sealed(
       (info) => segmentOf(info, segment)?.generation === 0 ? segment : null,
       position,
     );
   }
 
-  /** Whether neither this node's disk is full, nor that of most nodes. */
+  /** Whether both the local disk and a majority of nodes have free space. */
   get hasDiskSpace(): boolean {
-    return !this.#context.room.isFull && !this.#writer.isClusterDiskFull;
+    return !this.#context.diskSpace.isFull && !this.#writer.isClusterDiskFull;
   }
 
-  /** Where {@link append} would put the first part now. @throws {SegmentClosedError} */
+  /** The position at which {@link append} would write the first part. @throws {SegmentClosedError} */
   nextPosition(): number {
     this.#writer.recordRollback();
     return this.#writer.log.endPosition;
   }
 
-  /** The place of a record that {@link append} would put after this number of parts now. @throws {SegmentClosedError} */
+  /** The location of the record that {@link append} would write after `parts` parts. @throws {SegmentClosedError} */
   nextLocation(parts: number): RecordLocation {
     const position = this.nextPosition() + parts;
-    return { segment: this.#target.segment, position, takenBack: this.#writer.takenBack };
+    return { segment: this.#target.segment, position, rollbacks: this.#writer.rollbacks };
   }
 
-  /** Whether this is the segment's last record of the queues, so that changes can follow it. */
-  isLast({ position, segment, takenBack }: RecordLocation): boolean {
+  /** Whether this is the segment's last queue state record, so that a change record can follow it. */
+  isLast({ position, segment, rollbacks }: RecordLocation): boolean {
     const writer = this.#writer;
-    return segment === this.#target.segment && takenBack === writer.takenBack &&
+    return segment === this.#target.segment && rollbacks === writer.rollbacks &&
       position === writer.control.queuesAt;
   }
 
-  /** Appends a record before it returns. Resolves when that is committed. @throws like `SegmentWriter.appendWhole`. */
+  /**
+   * Appends a record synchronously, and resolves when it is committed. Throws like `SegmentWriter.appendAtomically`.
+   */
   append(queues: Uint8Array, { isChange = false, listsFrom, parts }: NamedLists): Promise<void> {
     return this.#writer.appendControl((before, position) =>
       encodeQueuesRecords(before, { isChange, listsFrom, parts, queues, position })
@@ -134,8 +136,8 @@ export class QueueRecords {
   }
 
   /**
-   * Writes the last state into this segment, since the one that has it is to be deleted. Resolves when it is committed.
-   * `evenIfEmpty`: also if the topic has no queue any more.
+   * Copies the latest state to this segment before the segment that contains it is deleted. Resolves when the copy is
+   * committed. `evenIfEmpty` also copies it if the topic no longer has queues.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const writer = this.#writer;

@@ -1,7 +1,7 @@
 /**
- * Streams an open segment from its leader to one other replica: in order, with several messages on their way at a
- * time. A replica that has all before an append gets it at once. One that is a little behind gets it from memory, and one that
- * catches up from the log.
+ * Streams an open segment from its leader to a follower, in order, with several requests in flight. An in-sync follower
+ * receives an append immediately. A slightly lagging follower is served from memory, and one that is catching up from
+ * the log.
  *
  * @module
  */
@@ -28,33 +28,33 @@ import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { StreamWindow, type WaitingStream } from "./stream_window.ts";
 
-/** Bytes of one message to a replica. One append may be longer, and is never divided. */
+/** Target size of a replication request, in bytes. A larger append is sent unsplit. */
 const MESSAGE_BYTES = 1024 * 1024;
-/** Messages on their way to one replica at a time. */
+/** Maximum number of requests in flight to one follower. */
 const WINDOW_MESSAGES = 8;
-/** With so many on their way, the appends of a turn are collected in one message. */
+/** With this many requests in flight, the appends of an event loop turn are batched into one request. */
 const MESSAGES_AT_ONCE = 2;
-/** Bytes on their way to one replica at a time. */
+/** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /**
- * Before a broken stream is started again. It is short at first: a new segment's replicas refuse until they have learned of
- * the segment, a moment after the leader.
+ * Backoff before a broken stream is restarted. It starts short, because followers learn of a new segment slightly after
+ * the leader, and fail its requests until then.
  */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 500 });
 
-assert(MESSAGE_BYTES <= WINDOW_BYTES, "the window has room for a message");
+assert(MESSAGE_BYTES <= WINDOW_BYTES, "a request must fit in the window");
 
 const NO_BYTES = new Uint8Array(0);
 
-/** How many of its newest bytes each open segment keeps in memory for its replicas. */
+/** Maximum size of the tail that an open segment buffers in memory for its followers, in bytes. */
 const TAIL_BYTES = 4 * 1024 * 1024;
 
-/** The streams of an open segment to all its other replicas. */
+/** Owns the tail buffer of an open segment and the streams to its followers. Called by the segment writer. */
 export class ReplicaStreams {
   readonly #tail: TailBuffer;
   #feeds: readonly ReplicaFeed[] = [];
 
-  /** @param position The end of the segment's log. */
+  /** @param position The segment's log end. */
   constructor(position: number) {
     this.#tail = new TailBuffer(position, { capacityBytes: TAIL_BYTES });
   }
@@ -86,7 +86,7 @@ export class ReplicaStreams {
     for (const feed of this.#feeds) feed.start();
   }
 
-  /** The log has accepted a batch at this position. */
+  /** Sends or buffers a batch that the log has accepted at `position`. */
   append(position: number, batch: RecordBatch): void {
     let isNeeded = false;
     for (const feed of this.#feeds) isNeeded = !feed.offer(position, batch) || isNeeded;
@@ -95,12 +95,12 @@ export class ReplicaStreams {
     this.wake();
   }
 
-  /** More of the log is written. A stream that reads older records from there waits for that. */
+  /** Wakes the streams that are waiting for more records to be written to the log. */
   wake(): void {
     for (const feed of this.#feeds) feed.wake();
   }
 
-  /** Frees memory. Returns the position of the first record that a replica which can be reached still needs. */
+  /** Frees buffered records. Returns the first position that a reachable follower still needs. */
   trim(endPosition: number): number {
     let needed = endPosition;
     for (const feed of this.#feeds) needed = Math.min(needed, feed.next ?? endPosition);
@@ -108,18 +108,18 @@ export class ReplicaStreams {
     return needed;
   }
 
-  /** Whether a replica takes no records of this segment. */
-  get isRefused(): boolean {
-    return this.#feeds.some((feed) => feed.isRefused);
+  /** Whether any follower has rejected this segment. */
+  get isRejected(): boolean {
+    return this.#feeds.some((feed) => feed.isRejected);
   }
 
-  /** Whether all replicas that can be reached were told how much is committed. */
+  /** Whether the high watermark has been sent to all reachable followers. */
   get isCommitPropagated(): boolean {
     return this.#feeds.every((feed) => feed.isCommitPropagated);
   }
 
-  inform(): void {
-    for (const feed of this.#feeds) feed.inform();
+  propagateCommit(): void {
+    for (const feed of this.#feeds) feed.propagateCommit();
   }
 
   stop(): void {
@@ -127,9 +127,9 @@ export class ReplicaStreams {
   }
 }
 
-/** What a feed is made from. */
+/** Dependencies of a {@link ReplicaFeed}. */
 export interface FeedParts {
-  /** The replica's node. */
+  /** The follower's node id. */
   node: number;
   target: SegmentTarget & PartitionKey;
   writer: Pick<
@@ -141,28 +141,28 @@ export interface FeedParts {
   clock: Clock;
   random: Random;
   turn: TurnTasks;
-  /** Shared by all streams to the node. Default: the stream has one of its own. */
+  /** The window that all streams to the node share. Default: a private window. */
   window?: StreamWindow;
-  /** Replaces {@link MESSAGE_BYTES}, for tests. */
+  /** Overrides {@link MESSAGE_BYTES} in tests. */
   messageBytes?: number | undefined;
-  /** A stream has begun. The replica may not know how much is committed. */
+  /** Called when a stream starts, because the follower may not have the current high watermark. */
   onCommitUnpropagated?: () => void;
 }
 
-/** Records on their way to a replica; or none, if it only tells how much is committed. */
+/** A replication request in flight. It has no records if it only propagates the high watermark. */
 class SentMessage implements StreamedBatch, ReplicateListener {
   readonly position: number;
-  /** Only until it is sent: a few records may keep the whole buffer of a read. */
+  /** Cleared after sending, because a few records could pin a large read buffer. */
   batch: RecordBatch;
   readonly committed: number;
   readonly transactions: TransactionSummary;
   readonly end: number;
   readonly lengthBytes: number;
-  /** The number of its stream. */
+  /** The epoch of the stream that sent it. */
   readonly epoch: number;
   readonly #feed: ReplicaFeed;
 
-  /** ⛔ What is committed, and what is undecided and aborted there, travel in one message. */
+  /** ⛔ The high watermark and the transaction state at that offset must be sent in the same request. */
   constructor(
     feed: ReplicaFeed,
     batch: RecordBatch,
@@ -178,21 +178,21 @@ class SentMessage implements StreamedBatch, ReplicateListener {
     this.#feed = feed;
   }
 
-  onResponse(answer: ReplicateResponse): void {
-    this.#feed.onResponse(this, answer);
+  onResponse(response: ReplicateResponse): void {
+    this.#feed.onResponse(this, response);
   }
 }
 
 /**
- * One per replica of an open segment. Runs until it is stopped.
+ * Streams one open segment to one follower until it is stopped. Owned by `ReplicaStreams`.
  *
- * ⛔ Nobody but the segment's writer gives its replicas any records. So the replicas of a new segment are empty, and the
- * stream needs no probe and no connection before the first append. A node may have thousands of open segments that
- * nobody writes.
+ * ⛔ Only the segment writer appends to the replicas of an open segment. The replicas of a new segment are therefore
+ * empty, and the stream needs no probe or connection before the first append. A node may have thousands of idle
+ * segments.
  *
- * While it streams, it is driven by calls of {@link wake} and by answers, and waits for nothing. A node may write
- * thousands of segments at the same time, and each async function that waits costs a kilobyte. It is in no cache then, so it
- * has its own copy of the parts that each append needs.
+ * While streaming, the feed is driven by {@link wake} and by responses, and awaits nothing. A node may write thousands
+ * of segments concurrently, and each suspended async function costs a kilobyte. The feed also copies the dependencies
+ * of the append path into its own fields, to avoid cache misses.
  */
 export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   readonly topic: string;
@@ -204,28 +204,28 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   readonly #link: FeedParts["link"];
   readonly #window: StreamWindow;
   #isStopped = false;
-  #isRefused = false;
+  #isRejected = false;
   #isStreaming = false;
-  /** The segment is new, and nothing was sent yet. */
+  /** Whether the segment is new and nothing has been sent yet. */
   #isNew = false;
-  /** `endTurn` will be called. */
+  /** Whether a call of `endTurn` is scheduled. */
   #isDue = false;
-  /** What was durable on the replica when the last stream began. */
+  /** The follower's durable position when the last stream started. */
   #reached = -1;
-  /** The last stream made no progress. For example, a full disk takes nothing, however often it is sent. */
+  /** Whether the last stream made no progress, for example because the follower's disk is full. */
   #isStuck = false;
-  /** Position of the next record to send. Everything before it is on the replica or on its way. */
+  /** Position of the next record to send. All earlier records are on the follower or in flight. */
   #next = 0;
   #messages = 0;
   #bytes = 0;
-  /** The count of committed entries that the replica was told last. */
+  /** The committed message count that was last sent to the follower. */
   #sentCommitted = 0;
-  /** The number of the current stream. */
+  /** Incremented for each new stream. */
   #epoch = 0;
   #failures = 0;
   #isReading = false;
-  /** `wake` was called since the log was last read. */
-  #hasNews = false;
+  /** Whether `wake` was called since the last log read. */
+  #wasWoken = false;
   readonly #parts: FeedParts;
 
   constructor(parts: FeedParts) {
@@ -245,22 +245,22 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     else this.#connect();
   }
 
-  /** The replica's last answer was that it takes no records of this segment. */
-  get isRefused(): boolean {
-    return this.#isRefused;
+  /** Whether the follower's last response rejected this segment. */
+  get isRejected(): boolean {
+    return this.#isRejected;
   }
 
   /**
-   * Position of the next record that it needs from memory. `null` while it isn't streaming: then it will read from the
-   * log. ⛔ The same while it waits for its turn: if a node is slow, thousands of segments would keep records for it.
+   * Position of the next record that the feed needs from memory. `null` if it isn't streaming, since it will then read
+   * from the log. ⛔ Also `null` while it waits for the window, or thousands of segments would buffer for one slow node.
    */
   get next(): number | null {
     return this.#isStreaming && !this.#window.isAwaitedBy(this) ? this.#next : null;
   }
 
   /**
-   * The log has accepted a batch at this position. Returns false if the stream needs it later: then keep it in memory, and
-   * call {@link wake}. Otherwise it was sent, or the next stream will read it from the log.
+   * Offers a batch that the log has accepted at `position`. Returns true if it was sent, or if the next stream will
+   * read it from the log. Otherwise the caller must buffer it and call {@link wake}.
    */
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;
@@ -271,17 +271,17 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   /**
-   * The log has grown, or can be read further. Sends that when this turn of the event loop ends, so that one message
-   * carries all that is appended in it.
+   * Signals that more records are available. They are sent at the end of the event loop turn, so that one request
+   * carries all appends of that turn.
    */
   wake(): void {
-    this.#hasNews = true;
+    this.#wasWoken = true;
     if (this.#isDue || !this.#isStreaming || this.#next === this.#log.endPosition) return;
     this.#isDue = true;
     this.#parts.turn.add(this);
   }
 
-  /** For {@link TurnTasks}. */
+  /** Called by {@link TurnTasks}. */
   endTurn(): void {
     this.#isDue = false;
     if (this.#isStopped) return;
@@ -289,34 +289,34 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     this.#continue();
   }
 
-  /** For {@link StreamWindow}. */
+  /** Called by {@link StreamWindow} when it has capacity. */
   resume(): void {
     this.#continue();
   }
 
-  /** Whether the replica was told how much is committed, or can't be told now. */
+  /** Whether the follower has been sent the high watermark, or is currently unreachable. */
   get isCommitPropagated(): boolean {
     return !this.#isStreaming || this.#sentCommitted === this.#writer.committedOffset;
   }
 
-  /** Tells the replica how much is committed, if no records have told it. */
-  inform(): void {
+  /** Sends the high watermark, unless a request with records has already carried it. */
+  propagateCommit(): void {
     if (!this.isCommitPropagated) this.#sendMessage(NO_RECORDS);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#isStreaming = false;
-    this.#window.forget(this);
+    this.#window.remove(this);
   }
 
-  /** Nobody has asked the replica of a new segment: it is empty. */
+  /** Starts the stream of a new segment. It needs no probe, because the replica is empty. */
   #beginNew(): void {
     this.#isNew = false;
     const connected = this.#link.connected(this.#node);
     if (connected === null) {
       this.#begin({ end: 0, durable: 0 });
-      this.#reached = -1; // the replica wasn't asked
+      this.#reached = -1; // the follower wasn't probed
     } else {
       this.#isStreaming = false;
       this.#window.awaitConnection(connected, this);
@@ -327,35 +327,35 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     if (this.#isStopped) return;
     const connected = this.#link.connected(this.#node);
     if (connected === null) this.#probe();
-    // A dead node has a feed for each open segment of thousands of partitions. If each of them kept trying, they would keep
-    // a processor busy.
+    // Each of thousands of open segments has a feed to the node that is down. Retrying in each feed would saturate a
+    // CPU core.
     else this.#window.awaitConnection(connected, this);
   }
 
-  /** For {@link StreamWindow}. */
+  /** Called by {@link StreamWindow} when the node is connected. */
   reconnect(): void {
     this.#probe();
   }
 
-  /** Asks the replica how much it has, and continues from there. */
+  /** Queries the follower's log end, and resumes streaming from there. */
   async #probe(): Promise<void> {
     if (this.#isStopped) return;
     try {
       const extent = await this.#link.probe(this.#node, this.#parts.target);
       if (this.#isStopped) return;
-      this.#isRefused = extent === "refused";
+      this.#isRejected = extent === "rejected";
       if (typeof extent !== "string") {
         this.#begin(extent);
         this.#writer.acknowledge(this.#node, extent.durable);
         return this.#continue();
       }
     } catch {
-      // There was no connection, or the answer was lost. The next probe finds out how much the replica has.
+      // There was no connection, or the response was lost. Probe again after the backoff.
     }
-    this.#pause();
+    this.#retryAfterBackoff();
   }
 
-  #pause(): void {
+  #retryAfterBackoff(): void {
     const { clock, random } = this.#parts;
     clock.after(BACKOFF.delayMs(++this.#failures, random), () => this.#connect());
   }
@@ -363,7 +363,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   #begin({ end, durable }: ReplicaExtent): void {
     const log = this.#log;
     if (end > log.endPosition) {
-      throw new Error(`the replica holds ${end} records, its writer ${log.endPosition}`);
+      throw new Error(`the follower has ${end} records, but the leader has ${log.endPosition}`);
     }
     this.#isStuck = durable === this.#reached;
     if (!this.#isStuck) this.#failures = 0;
@@ -376,14 +376,14 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     this.#parts.onCommitUnpropagated?.();
   }
 
-  /** The replica may lack what was sent: begins a new stream after a pause. */
+  /** Restarts the stream after a backoff, because the follower may have missed records. */
   #break(): void {
     if (!this.#isStreaming) return;
     this.#isStreaming = false;
-    this.#pause();
+    this.#retryAfterBackoff();
   }
 
-  /** Sends what the replica lacks, as far as the window has room. */
+  /** Sends pending records while the window has capacity. */
   #continue(): void {
     while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
       if (!this.#window.hasCapacityFor(this)) return;
@@ -393,7 +393,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     }
   }
 
-  /** A stuck replica gets one append at a time until it makes progress. */
+  /** A stuck follower gets one append at a time until it makes progress. */
   get #isWindowFull(): boolean {
     if (this.#isStuck) return this.#messages > 0;
     return this.#messages >= WINDOW_MESSAGES || this.#bytes >= WINDOW_BYTES;
@@ -404,27 +404,27 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   async #sendFromLog(): Promise<void> {
-    if (this.#isReading) return; // it continues when it has read
+    if (this.#isReading) return; // the read in progress continues the stream
     this.#isReading = true;
-    this.#hasNews = false;
+    this.#wasWoken = false;
     this.#writer.isAwaited = true;
     const epoch = this.#epoch;
     const wantedBytes = this.#maxBytes;
-    this.#window.take(wantedBytes);
+    this.#window.acquire(wantedBytes);
     let isWaiting = false;
     try {
       const run = await readWholeBatches(this.#log, this.#next, { maxBytes: wantedBytes });
       if (epoch === this.#epoch && this.#isStreaming) {
         if (run.count > 0) this.#send(run);
-        // The records are on their way to the disk. `wake` is called when they are there; it may have been called
+        // The records are still being written. `wake` is called when they are on disk, which may already have happened
         // during the read.
-        else isWaiting = !this.#hasNews;
+        else isWaiting = !this.#wasWoken;
       }
     } catch {
       if (epoch === this.#epoch) this.#break();
     }
     this.#isReading = false;
-    this.#window.give(wantedBytes);
+    this.#window.release(wantedBytes);
     if (!isWaiting) this.#continue();
   }
 
@@ -432,7 +432,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     const lengthBytes = batch.bytes.length;
     this.#messages++;
     this.#bytes += lengthBytes;
-    this.#window.take(lengthBytes);
+    this.#window.acquire(lengthBytes);
     this.#sendMessage(batch);
   }
 
@@ -445,16 +445,16 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     message.batch = NO_RECORDS;
   }
 
-  /** For its messages. */
-  onResponse({ end, epoch, lengthBytes }: SentMessage, answer: ReplicateResponse): void {
+  /** Called by `SentMessage`. */
+  onResponse({ end, epoch, lengthBytes }: SentMessage, response: ReplicateResponse): void {
     if (lengthBytes === 0) {
-      // The next stream begins, and the replica is told again, when its node can be reached.
-      if (answer === "failed" && epoch === this.#epoch) this.#break();
+      // A new stream starts when the node is reachable, and resends the high watermark.
+      if (response === "failed" && epoch === this.#epoch) this.#break();
       return;
     }
-    const isBroken = this.#isLost(answer, end);
-    this.#window.give(lengthBytes);
-    // A late answer of an earlier stream must not change the current window.
+    const isBroken = this.#isLost(response, end);
+    this.#window.release(lengthBytes);
+    // A late response from an earlier stream must not change the current window.
     if (epoch !== this.#epoch) return;
     this.#messages--;
     this.#bytes -= lengthBytes;
@@ -462,36 +462,36 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     else this.#continue();
   }
 
-  /** Takes the answer to a message, and returns whether the replica may lack some of its records, which end at `end`. */
-  #isLost(answer: ReplicateResponse, end: number): boolean {
-    this.#isRefused ||= answer === "refused";
-    if (typeof answer === "string") return true;
-    this.#writer.acknowledge(this.#node, answer.durable);
-    if (answer.durable > this.#reached) this.#isStuck = false;
-    return answer.end < end; // it lacks what came before
+  /** Handles the response to a request that ends at `end`. Returns whether the follower may have missed its records. */
+  #isLost(response: ReplicateResponse, end: number): boolean {
+    this.#isRejected ||= response === "rejected";
+    if (typeof response === "string") return true;
+    this.#writer.acknowledge(this.#node, response.durable);
+    if (response.durable > this.#reached) this.#isStuck = false;
+    return response.end < end; // the follower is missing earlier records
   }
 }
 
-/** Whole batches, side by side. A view: valid until the next `append`. */
+/** Consecutive complete batches. The view is valid until the next `append`. */
 export interface TailSlice {
   bytes: Uint8Array;
   count: number;
 }
 
 /**
- * The newest records of an open segment in memory, for the streams to its other replicas. Each batch is copied once,
- * however many replicas there are. Older records are read from the log.
+ * Buffers the newest records of an open segment for the streams to its followers. Each batch is copied once, regardless
+ * of the number of followers. Older records are read from the log.
  *
- * Holds batches in order, up to a number of bytes. Drops the oldest first. An empty one needs no buffer: a node may have
- * thousands of open segments that nobody writes.
+ * It holds batches in order up to a byte limit, and evicts the oldest first. An empty instance allocates no buffer,
+ * since a node may have thousands of idle segments.
  */
 export class TailBuffer {
   readonly #capacityBytes: number;
   #buffer: Uint8Array;
-  /** The bytes where the first batch starts and the last one ends. */
+  /** Byte offsets of the start of the first batch and the end of the last batch. */
   #start = 0;
   #end = 0;
-  /** For each batch: the position of its first record, and its first byte. One more element marks the end. */
+  /** The log position and byte offset of each batch. A final sentinel element marks the end. */
   #positions: number[];
   #offsets: number[] = [0];
 
@@ -501,15 +501,12 @@ export class TailBuffer {
     this.#positions = [position];
   }
 
-  /** One past the position of the last record. */
+  /** The position after the last record. */
   get endPosition(): number {
     return this.#positions.at(-1)!;
   }
 
-  /**
-   * Keeps a batch that was appended to the log at `position`. Drops everything instead if the batch is larger than the
-   * buffer.
-   */
+  /** Buffers a batch that was appended to the log at `position`. A batch above the capacity clears the buffer. */
   append(position: number, batch: RecordBatch): void {
     if (position !== this.endPosition) this.#restart(position);
     const length = batch.bytes.length;
@@ -522,8 +519,8 @@ export class TailBuffer {
   }
 
   /**
-   * The batches from `position` on: about `maxBytes` of them, at least one. `null` if no batch in the buffer begins
-   * there.
+   * Returns at least one batch starting at `position`, up to about `maxBytes`. Returns `null` if no buffered batch
+   * starts at that position.
    */
   from(position: number, maxBytes: number): TailSlice | null {
     const first = this.#indexOf(position);
@@ -539,7 +536,7 @@ export class TailBuffer {
     };
   }
 
-  /** Drops the batches before `position`, which no replica needs any more. Gives back memory if that is worth it. */
+  /** Drops the batches before `position`, which no follower needs. Shrinks the buffer if it is mostly empty. */
   trim(position: number): void {
     let index = 0;
     while (index < this.#positions.length - 1 && this.#positions[index + 1]! <= position) index++;
@@ -550,7 +547,7 @@ export class TailBuffer {
     }
   }
 
-  /** Binary search for a batch that begins at the position. The end mark doesn't count. */
+  /** Binary search for the batch that starts at `position`. Excludes the sentinel. */
   #indexOf(position: number): number | null {
     let low = 0, high = this.#positions.length - 2;
     while (low <= high) {
@@ -577,9 +574,9 @@ export class TailBuffer {
       Math.max(this.#capacityBytes, need),
       Math.max(2 * need, this.#buffer.length),
     );
-    // Takes a larger buffer, or moves the batches to the front of the same one.
+    // Allocate a larger buffer, or move the batches to the front of the current one.
     this.#moveTo(size > this.#buffer.length ? new Uint8Array(size) : this.#buffer);
-    assert(this.#end + length <= this.#buffer.length, "the batch fits now");
+    assert(this.#end + length <= this.#buffer.length, "the batch must fit in the buffer");
   }
 
   #moveTo(target: Uint8Array): void {
@@ -590,7 +587,7 @@ export class TailBuffer {
     this.#start = 0;
   }
 
-  /** Drops batches until half of the buffer, and room for `length`, is free. So bytes are rarely moved. */
+  /** Drops batches until half of the buffer, and at least `length` bytes, are free. This keeps moves rare. */
   #dropOldest(length: number): void {
     const keep = Math.max(0, Math.min(this.#capacityBytes >> 1, this.#capacityBytes - length));
     let index = 0;

@@ -12,12 +12,12 @@ import { STREAMED_BYTES_MAX, StreamWindow } from "./stream_window.ts";
 
 const record = batchOf(new Uint8Array(10));
 
-/** The parts of a feed, with functions for its writer and its link. */
+/** The dependencies of a feed, with stubs for its writer and link. */
 interface Parts extends Omit<FeedParts, "random" | "link" | "node" | "target" | "writer"> {
   log: Log;
   connected: () => Promise<void> | null;
   probe: () => Promise<ReplicateResponse>;
-  send: (streamed: StreamedBatch, onResponse: (answer: ReplicateResponse) => void) => void;
+  send: (streamed: StreamedBatch, onResponse: (response: ReplicateResponse) => void) => void;
   committed: () => number;
   onDurable: (position: number) => void;
 }
@@ -41,18 +41,18 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }:
       connected,
       probe,
       send: (_node, _target, streamed, listener) =>
-        send(streamed, (answer) => listener.onResponse(answer)),
+        send(streamed, (response) => listener.onResponse(response)),
     },
   });
 }
 
-Deno.test("ReplicaFeed sends records that reach the disk while it reads there", async () => {
+Deno.test("ReplicaFeed sends records that reach the disk during a log read", async () => {
   const clock = new SimClock();
   const sent: StreamedBatch[] = [];
   let isWritten = false;
   const log = fake<Log>({
     endPosition: 1,
-    // The read begins before the record is written, and ends after it.
+    // The read starts before the record is written, and completes afterwards.
     read: (): Promise<ReadResult> => {
       const found = { firstPosition: 0, firstOffset: 0, isContinued: false };
       if (isWritten) return Promise.resolve({ ...found, ...record });
@@ -64,7 +64,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
   });
   const feed = feedOf({
     log,
-    tail: new TailBuffer(1, { capacityBytes: 1000 }), // too little memory: it is not there
+    tail: new TailBuffer(1, { capacityBytes: 1000 }), // the record is not buffered
     clock,
     turn: new TurnTasks(clock),
     connected: () => null,
@@ -82,7 +82,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
   feed.stop();
 });
 
-/** A feed of a new segment. `append` gives it a record. */
+/** A feed of a new segment. `append` adds a record. */
 function newFeed(parts: Partial<Parts> = {}) {
   const clock = new SimClock();
   const tail = new TailBuffer(0, { capacityBytes: 1000 });
@@ -132,7 +132,7 @@ Deno.test("ReplicaFeed needs no probe for a new segment, and does nothing before
   feed.stop();
 });
 
-Deno.test("ReplicaFeed sends an append at once if the replica has all before it, and collects the rest of a turn", async () => {
+Deno.test("ReplicaFeed sends an append immediately to an in-sync follower, and batches the rest of the turn", async () => {
   const { append, calls, clock, feed } = newFeed();
   append();
   await clock.runFor(1000);
@@ -143,7 +143,7 @@ Deno.test("ReplicaFeed sends an append at once if the replica has all before it,
   feed.stop();
 });
 
-Deno.test("ReplicaFeed sends nothing after it was stopped, not even what it has collected", async () => {
+Deno.test("ReplicaFeed sends nothing after it is stopped, including batched appends", async () => {
   const { append, calls, clock, feed } = newFeed();
   append();
   feed.stop();
@@ -151,7 +151,7 @@ Deno.test("ReplicaFeed sends nothing after it was stopped, not even what it has 
   assert.deepEqual(calls, []);
 });
 
-Deno.test("ReplicaFeed keeps nothing in memory for the first append while the node is disconnected", async () => {
+Deno.test("ReplicaFeed doesn't buffer the first append while the node is disconnected", async () => {
   const node = Promise.withResolvers<void>();
   let connected: Promise<void> | null = node.promise;
   const { append, calls, clock, feed } = newFeed({ connected: () => connected });
@@ -166,7 +166,7 @@ Deno.test("ReplicaFeed keeps nothing in memory for the first append while the no
   feed.stop();
 });
 
-Deno.test("ReplicaFeed waits while its node is disconnected, and continues when it is back", async () => {
+Deno.test("ReplicaFeed waits while its node is disconnected, and resumes when it reconnects", async () => {
   const clock = new SimClock();
   const node = Promise.withResolvers<void>();
   let probes = 0;
@@ -194,7 +194,7 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and continues when 
   feed.stop();
 });
 
-Deno.test("ReplicaFeed leaves nothing in memory for a node that never comes back", async () => {
+Deno.test("ReplicaFeed leaks no memory for a node that never reconnects", async () => {
   let handlers = 0;
   // Unchecked cast: a thenable that counts its handlers, which a promise can't.
   const node = { then: () => void handlers++ } as unknown as Promise<void>;
@@ -208,7 +208,7 @@ Deno.test("ReplicaFeed leaves nothing in memory for a node that never comes back
   assert.equal(handlers, 1);
 });
 
-Deno.test("ReplicaFeed tells a lost node how much is committed only when it is back", async () => {
+Deno.test("ReplicaFeed propagates the high watermark to a disconnected node only after it reconnects", async () => {
   const node = Promise.withResolvers<void>();
   let isLost = false;
   let committed = 0;
@@ -219,8 +219,8 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
     committed: () => committed,
     send: (streamed, onResponse) => {
       told.push(streamed.committed);
-      const answer = isLost ? "failed" as const : { end: 1, durable: 1 };
-      queueMicrotask(() => onResponse(answer));
+      const response = isLost ? "failed" as const : { end: 1, durable: 1 };
+      queueMicrotask(() => onResponse(response));
     },
   });
   append();
@@ -228,7 +228,7 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
   committed = 1;
   isLost = true;
   for (let i = 0; i < 10; i++) {
-    feed.inform();
+    feed.propagateCommit();
     await clock.runFor(250);
   }
   assert.deepEqual([told, feed.isCommitPropagated], [[0, 1], true]);
@@ -236,12 +236,12 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
   node.resolve();
   await clock.runFor(1000);
   assert.equal(feed.isCommitPropagated, false);
-  feed.inform();
+  feed.propagateCommit();
   assert.deepEqual([told, feed.isCommitPropagated], [[0, 1, 1], true]);
   feed.stop();
 });
 
-Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once that one is taken", async () => {
+Deno.test("ReplicaFeed sends one append at a time to a full disk, and the remainder once that succeeds", async () => {
   const clock = new SimClock();
   const tail = new TailBuffer(0, { capacityBytes: 1000 });
   for (let position = 0; position < 20; position++) tail.append(position, record);
@@ -259,8 +259,8 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once t
     send: ({ position, batch }, onResponse) => {
       counts.push(batch.count);
       if (!isFull) end = position + batch.count;
-      const answer = isFull ? "failed" as const : { end, durable: end };
-      queueMicrotask(() => onResponse(answer));
+      const response = isFull ? "failed" as const : { end, durable: end };
+      queueMicrotask(() => onResponse(response));
     },
     committed: () => 0,
     onDurable: () => {},
@@ -280,13 +280,13 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once t
   feed.stop();
 });
 
-Deno.test("ReplicaFeed has only so much on its way to a node, however many segments have records for it", async () => {
+Deno.test("ReplicaFeed limits the bytes in flight to a node, regardless of the number of segments", async () => {
   const clock = new SimClock();
   const window = new StreamWindow();
   const batch = batchOf(new Uint8Array(1_000_000));
   const turn = new TurnTasks(clock);
-  const answers: (() => void)[] = [];
-  let sent = 0, inFlightCount = 0, underWayMax = 0;
+  const responses: (() => void)[] = [];
+  let sent = 0, inFlightCount = 0, inFlightMax = 0;
   const feeds = Array.from({ length: 20 }, (_, segment) => {
     // Half of them read from the log.
     const tail = new TailBuffer(0, { capacityBytes: segment % 2 * 10_000_000 });
@@ -304,8 +304,8 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
       send: ({ position, batch: { bytes, count } }, onResponse) => {
         sent += count;
         inFlightCount += bytes.length;
-        underWayMax = Math.max(underWayMax, inFlightCount);
-        answers.push(() => {
+        inFlightMax = Math.max(inFlightMax, inFlightCount);
+        responses.push(() => {
           inFlightCount -= bytes.length;
           onResponse({ end: position + count, durable: position + count });
         });
@@ -316,24 +316,24 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
   });
   for (const feed of feeds) feed.start();
   await clock.runFor(100);
-  for (let answer = answers.shift(); answer !== undefined; answer = answers.shift()) {
-    answer();
+  for (let response = responses.shift(); response !== undefined; response = responses.shift()) {
+    response();
     await clock.runFor(1);
   }
   assert.equal(sent, 100);
-  assert.ok(underWayMax <= STREAMED_BYTES_MAX + batch.bytes.length, `${underWayMax} bytes`);
+  assert.ok(inFlightMax <= STREAMED_BYTES_MAX + batch.bytes.length, `${inFlightMax} bytes`);
   for (const feed of feeds) feed.stop();
 });
 
-Deno.test("ReplicaFeed needs no memory while the node takes the records of other segments", async () => {
+Deno.test("ReplicaFeed buffers nothing while other segments fill the node's window", async () => {
   const window = new StreamWindow();
   const { append, calls, clock, feed } = newFeed({ window });
-  window.take(STREAMED_BYTES_MAX);
+  window.acquire(STREAMED_BYTES_MAX);
   append();
   assert.equal(feed.next, 0);
   await clock.runFor(1);
   assert.deepEqual([feed.next, calls], [null, []]);
-  window.give(STREAMED_BYTES_MAX);
+  window.release(STREAMED_BYTES_MAX);
   await clock.runFor(1);
   assert.deepEqual([feed.next, calls], [1, ["0, 1"]]);
   feed.stop();

@@ -1,5 +1,5 @@
 /**
- * Decides which sealed segments a partition need not keep any longer. Pure.
+ * Decides which sealed segments a partition can delete or offload, and when to seal its open segment. Pure.
  *
  * @module
  */
@@ -26,23 +26,23 @@ import {
 import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 
 /**
- * How many bytes an open segment must have to be sealed because all its entries are hidden. Some clients hide what they
- * have read every few seconds: Kafka Streams does.
+ * Minimum size at which an open segment is sealed because all its messages are below the log start offset, in bytes.
+ * Some clients, such as Kafka Streams, call DeleteRecords every few seconds.
  */
 const DELETED_BYTES_MIN = 16 * 1024 * 1024;
 /**
- * A smaller segment is sealed when all its entries are hidden at this number of consecutive checks: by default for a minute.
- * Otherwise a quiet partition would keep deleted messages without a time limit.
+ * A smaller segment is sealed after this many consecutive checks (one minute by default) with all its messages below
+ * the log start offset. Otherwise an idle partition would retain deleted messages indefinitely.
  */
 export const DELETED_CHECKS_MIN = 6;
 
-/** Minimum size of a segment that `local.retention.bytes` seals, bytes. */
+/** Minimum size at which `local.retention.bytes` seals a segment, in bytes. */
 const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
 
 /**
- * Bounds the small segments that a short local retention creates: each is an object for as long as the topic keeps it.
- * Beyond `count` segments in a partition, each one adds `ageMs` to the minimum age of a segment below `bytes`. That
- * allows about 8,000 such segments in a year, and 25,000 in ten.
+ * Bounds the number of small segments that a short local retention creates, since each becomes an object in the bucket.
+ * Each segment beyond `count` in a partition adds `ageMs` to the minimum age for sealing a segment smaller than
+ * `bytes`. That allows about 8,000 such segments in one year, and 25,000 in ten.
  */
 const SMALL_SEGMENTS = { bytes: 16 * 1024 * 1024, count: 100, ageMs: 1000 } as const;
 
@@ -53,22 +53,22 @@ export interface OpenPart {
   openEntries: number;
 }
 
-/** Whether metadata has reached `METADATA_SOFT_LIMIT_BYTES`. Then age seals a segment only for the sake of a deletion. */
-export interface Crowding {
-  isCrowded?: boolean;
+/** Whether metadata has reached `METADATA_SOFT_LIMIT_BYTES`. If so, age seals a segment only to allow a deletion. */
+export interface MetadataPressure {
+  isMetadataLarge?: boolean;
 }
 
-/** The same as {@link OpenPart}, and the date. */
+/** The inputs of a retention decision: the {@link OpenPart} and the wall-clock time. */
 export interface RetentionView extends OpenPart {
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the Unix epoch. */
   wallMs: number;
-  /** Default: the topic's. */
+  /** Default: the topic's retention. */
   retention?: Retention;
 }
 
 /**
- * Payload bytes of a segment's entries alone. ⛔ Each `GET` adds a control record. If those counted, reading a partition
- * would delete what is still to be read.
+ * Returns a segment's payload bytes without control records. ⛔ Each `GET` adds a control record. If those counted
+ * toward retention, consuming a partition would delete unread messages.
  */
 export function entryBytesOf(
   { bytes, length, count }: { bytes: number; length: number; count: number },
@@ -77,9 +77,9 @@ export function entryBytesOf(
 }
 
 /**
- * The number of the first segment to keep. The oldest segments can go as long as the partition keeps all that its
- * retention promises without them. A partition without retention keeps all. A segment without a date of its seal counts
- * as new until the next one is old enough.
+ * Returns the number of the first segment to retain. The oldest segments can be deleted if the remaining ones satisfy
+ * every retention limit. A partition without limits retains all segments. A segment without a seal timestamp expires
+ * with the next segment.
  */
 export function firstRetained(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms, entries } = view.retention ?? retentionOf(partition.topic);
@@ -90,7 +90,7 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
   let messagesLeft = view.openEntries;
   let sealedMs = view.wallMs;
   let first = open.number;
-  // From the newest to the oldest: what follows a segment decides whether it can go.
+  // Scan from newest to oldest, because the newer segments determine whether a segment can be deleted.
   for (let i = partition.segments.length - 2; i >= 0; i--) {
     const segment = partition.segments[i]!;
     if (segment.sealedMs > 0) sealedMs = Math.min(sealedMs, segment.sealedMs);
@@ -104,30 +104,30 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
   return Math.max(first, oldest);
 }
 
-/** The number of the first segment that stays on the disks. As in Kafka, each limit of the local retention counts alone. */
+/** Returns the number of the first segment to retain locally. As in Kafka, each local limit applies independently. */
 export function firstRetainedLocally(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const first = Math.max(
     firstRetained(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
     firstRetained(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
   );
-  // A burst can fill a segment far beyond the limit. On a quiet partition nothing would follow to displace it.
+  // A burst can fill a segment far beyond the limit. On an idle partition, no newer data would displace it.
   const oversizeBytes = 2 * Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
   const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
 }
 
 /**
- * The age of its first entry at which the local retention seals the open segment, milliseconds; Infinity: never. Only
- * sealed segments can be offloaded.
+ * Returns the age of the first message at which local retention seals the open segment, in milliseconds, or Infinity.
+ * Only sealed segments can be offloaded.
  */
 export function localSealAgeMs(
   partition: PartitionInfo,
-  { isCrowded = false, openBytes }: OpenPart & Crowding,
+  { isMetadataLarge = false, openBytes }: OpenPart & MetadataPressure,
 ): number {
   const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const isFull = openBytes >= Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
-  const ageMs = isFull ? 0 : isCrowded ? Infinity : ms ?? Infinity;
+  const ageMs = isFull ? 0 : isMetadataLarge ? Infinity : ms ?? Infinity;
   if (openBytes >= SMALL_SEGMENTS.bytes) return ageMs;
   return Math.max(
     ageMs,
@@ -135,15 +135,15 @@ export function localSealAgeMs(
   );
 }
 
-/** State that the open segment must take over, so that the sealed segments that hold it can be offloaded. */
+/** State that must be copied to the open segment, so that the sealed segments that contain it can be offloaded. */
 export interface Unpinning {
   readonly hasProducers: boolean;
   readonly hasQueues: boolean;
-  /** Whether to seal the open segment then. Metadata learns only by a seal that the state has moved. */
+  /** Whether to seal the open segment afterwards. Only a seal records the state's new location in metadata. */
   readonly mustSeal: boolean;
 }
 
-/** `null`: no segment that the local retention has expired stays on the disks for its producers or queues. */
+/** Returns the state to copy, or `null` if no segment beyond local retention is pinned by producer or queue state. */
 export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpinning | null {
   if (localRetentionOf(partition.topic) === null) return null;
   const first = firstRetainedLocally(partition, view);
@@ -154,7 +154,7 @@ export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpi
     },
   );
   if (!producers && !queues) return null;
-  // Otherwise a steady producer would cause a seal at each check, if the limit is 0 bytes.
+  // Without a minimum size, a steady producer would cause a seal at every check if the limit is 0 bytes.
   const isLarge = Math.max(producers?.bytes ?? 0, queues?.bytes ?? 0) >= LOCAL_SEAL_BYTES_MIN;
   return {
     hasProducers: !!producers,
@@ -163,21 +163,21 @@ export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpi
   };
 }
 
-/** The number of the first segment with an entry that isn't hidden, or of the open one. */
+/** Returns the number of the first segment with a message at or above the log start offset, or of the open segment. */
 function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number {
   const isVisible = ({ baseOffset, count }: SegmentInfo) =>
     count === null || baseOffset + count > deleteRecordsOffset;
-  // Without hidden entries it is the first one, even if that is empty.
+  // If no messages were deleted, this is the first segment, even if it is empty.
   return (segments[0]!.baseOffset < deleteRecordsOffset ? segments.find(isVisible) : segments[0])!
     .number;
 }
 
 /**
- * Whether to seal an open segment that is `retention.ms` old. Only sealed segments can be deleted, and a quiet
- * partition may not fill one in years.
+ * Whether to seal an open segment that is `retention.ms` old. Only sealed segments can be deleted, and a low-traffic
+ * partition may take years to fill one.
  *
- * It must already hold as much as the partition promises to keep by bytes and entries. With less it could not be
- * deleted, and a slow partition would get a segment for every few messages.
+ * The segment must already reach the retention limits for bytes and messages. Otherwise sealing would allow no
+ * deletion, and a slow partition would get a new segment every few messages.
  */
 export function isSealedByAge(retention: Retention, { openBytes, openEntries }: OpenPart): boolean {
   const { bytes, entries } = retention;
@@ -185,24 +185,24 @@ export function isSealedByAge(retention: Retention, { openBytes, openEntries }: 
 }
 
 /**
- * How old the first entry of an open segment may get, milliseconds. Only sealed segments are compacted, and only they get an
- * object in the bucket. Without either, the default of `segment.ms` would only fill metadata with short segments.
+ * Returns the maximum age of an open segment's first message, in milliseconds. Only sealed segments are compacted or
+ * get their own object in the bucket. If neither applies, the default `segment.ms` would only bloat metadata.
  */
 export function openAgeMsMax(
   topic: TopicInfo,
-  { hasBucket, isCrowded = false }: { hasBucket: boolean } & Crowding,
+  { hasBucket, isMetadataLarge = false }: { hasBucket: boolean } & MetadataPressure,
 ): number {
   const lagMsMax = valueOf(TOPIC_SETTINGS.compactionLagMsMax, topic.settings);
   const segmentMs = valueOf(TOPIC_SETTINGS.segmentMs, topic.settings);
-  if (isCrowded) return isCompacted(topic) ? lagMsMax : Infinity;
+  if (isMetadataLarge) return isCompacted(topic) ? lagMsMax : Infinity;
   if (isCompacted(topic)) return Math.min(lagMsMax, segmentMs);
   if (hasBucket && isBackedUp(topic)) return segmentMs;
   return explicitValueOf(TOPIC_SETTINGS.segmentMs, topic.settings) ?? Infinity;
 }
 
 /**
- * Whether to seal an open segment before it is full, so that it can be deleted: its topic wants shorter segments by now,
- * or a client has hidden all its entries.
+ * Whether to seal an open segment before it is full, so that it can be deleted. That applies if the topic's segment
+ * size was lowered, or if DeleteRecords has deleted all of its messages.
  */
 export function isSealedBySize(
   partition: PartitionInfo,
@@ -212,14 +212,14 @@ export function isSealedBySize(
   return openBytes >= DELETED_BYTES_MIN && isBelowLogStart(partition, { openEntries });
 }
 
-/** Whether to seal an open segment so that its old records of queues can be removed. Only sealed ones are rewritten. */
+/** Whether to seal an open segment so that its obsolete queue state can be removed. Only sealed ones are rewritten. */
 export function isSealedForState({ bytes, control }: { bytes: number; control: Control }): boolean {
   const { extraBytes, queuesAt } = control;
   return extraBytes >= OPEN_STATE_BYTES_MAX &&
     isMostlyState({ bytes: bytes - extraBytes, extraBytes, hasQueues: queuesAt !== null });
 }
 
-/** Whether the open segment has entries, and a client has hidden all of them. */
+/** Whether the open segment has messages, and all of them are below the log start offset. */
 export function isBelowLogStart(
   partition: PartitionInfo,
   { openEntries }: Pick<OpenPart, "openEntries">,

@@ -6,7 +6,7 @@ import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/m
 
 const SEGMENT_MS = 1000;
 
-/** A partition whose segment n was sealed at n seconds. Each segment has this many entries of 10 bytes. */
+/** A partition whose segment n was sealed at n seconds. Each segment has the given number of 10-byte messages. */
 function partitionWith(counts: readonly number[], retention: Partial<Retention>) {
   const limits = Object.entries(retention).filter(([, limit]) => limit !== null)
     .map(([name, limit]) => [`retention.${name}`, `${limit}`]);
@@ -20,11 +20,11 @@ function partitionWith(counts: readonly number[], retention: Partial<Retention>)
 
 const view = { openBytes: 50, openEntries: 5, wallMs: 10 * SEGMENT_MS };
 
-Deno.test("firstRetained() keeps everything without retention", () => {
+Deno.test("firstRetained() retains all segments without a retention limit", () => {
   assert.equal(firstRetained(partitionWith([10, 10, 10], {}), view), 1);
 });
 
-Deno.test("firstRetained() drops a segment when the others have enough", () => {
+Deno.test("firstRetained() drops a segment when the newer ones satisfy the limit", () => {
   const counts = [10, 10, 10];
   assert.equal(firstRetained(partitionWith(counts, { entries: 5 }), view), 4);
   assert.equal(firstRetained(partitionWith(counts, { entries: 6 }), view), 3);
@@ -35,20 +35,20 @@ Deno.test("firstRetained() drops a segment when the others have enough", () => {
   assert.equal(firstRetained(partitionWith(counts, { bytes: 151 }), view), 2);
 });
 
-Deno.test("firstRetained() drops a segment when it was sealed long enough ago", () => {
+Deno.test("firstRetained() drops a segment when its seal is old enough", () => {
   const counts = [10, 10, 10];
   assert.equal(firstRetained(partitionWith(counts, { ms: 7 * SEGMENT_MS }), view), 4);
   assert.equal(firstRetained(partitionWith(counts, { ms: 7 * SEGMENT_MS + 1 }), view), 3);
   assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS + 1 }), view), 1);
 });
 
-Deno.test("firstRetained() keeps several promises at once", () => {
+Deno.test("firstRetained() satisfies several limits together", () => {
   const counts = [10, 10, 10];
   assert.equal(firstRetained(partitionWith(counts, { ms: SEGMENT_MS, entries: 16 }), view), 2);
   assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS, entries: 5 }), view), 2);
 });
 
-Deno.test("firstRetained() drops as many segments as all promises allow", () => {
+Deno.test("firstRetained() drops as many segments as all limits allow", () => {
   const promise = (max: number) => fc.option(fc.integer({ min: 1, max }), { nil: null });
   const retention = fc.record({ bytes: promise(400), ms: promise(12_000), entries: promise(40) });
   fc.assert(
@@ -78,7 +78,7 @@ Deno.test("firstRetained() drops as many segments as all promises allow", () => 
   );
 });
 
-Deno.test("firstRetained() drops segments whose entries are all hidden, without any retention", () => {
+Deno.test("firstRetained() drops segments below the log start offset, even without a retention limit", () => {
   const partition = partitionWith([10, 10, 10], {});
   const firstWith = (deleteRecordsOffset: number) => {
     partition.deleteRecordsOffset = deleteRecordsOffset;
@@ -87,7 +87,7 @@ Deno.test("firstRetained() drops segments whose entries are all hidden, without 
   assert.deepEqual([0, 9, 10, 29, 30, 33].map(firstWith), [1, 1, 2, 3, 4, 4]);
 });
 
-Deno.test("isSealedBySize() ends a long segment if a client has hidden all that it has", () => {
+Deno.test("isSealedBySize() seals a large segment that is entirely below the log start offset", () => {
   const partition = partitionWith([10], {});
   const isSealed = (deleteRecordsOffset: number, openBytes: number) => {
     partition.deleteRecordsOffset = deleteRecordsOffset;
@@ -97,7 +97,7 @@ Deno.test("isSealedBySize() ends a long segment if a client has hidden all that 
   assert.equal(isSealed(15, 1e6), false);
 });
 
-Deno.test("localSealAgeMs() follows both limits, and spaces small segments once there are many", () => {
+Deno.test("localSealAgeMs() applies both limits, and throttles small segments once there are many", () => {
   const ageMs = (settings: Record<string, string>, { openBytes = 10, sealed = 0 } = {}) => {
     const seals = Array.from({ length: sealed }, (_, index) => sealing(index + 1, 1));
     const partition = stateAfter([creation([1], { settings }), ...seals]).partitions.get("t")!;
@@ -111,19 +111,19 @@ Deno.test("localSealAgeMs() follows both limits, and spaces small segments once 
   assert.equal(ageMs(byTime, { sealed: 159, openBytes: 2e7 }), 3000);
 });
 
-Deno.test("With crowded metadata, age seals a segment only for the deadline of compaction", () => {
+Deno.test("Above the metadata soft limit, age seals a segment only for the compaction deadline", () => {
   const settings = {
     "segment.ms": "5000",
     "local.retention.ms": "7000",
     "local.retention.bytes": "0",
   };
   const compact = { "cleanup.policy": "compact", "max.compaction.lag.ms": "9000" };
-  const agesOf = (settings: Record<string, string>, isCrowded: boolean) => {
+  const agesOf = (settings: Record<string, string>, isMetadataLarge: boolean) => {
     const partition = stateAfter([creation([1], { settings })]).partitions.get("t")!;
     return [
-      openAgeMsMax(partition.topic, { hasBucket: true, isCrowded }),
-      localSealAgeMs(partition, { ...view, isCrowded }),
-      localSealAgeMs(partition, { ...view, openBytes: 2 ** 20, isCrowded }),
+      openAgeMsMax(partition.topic, { hasBucket: true, isMetadataLarge }),
+      localSealAgeMs(partition, { ...view, isMetadataLarge }),
+      localSealAgeMs(partition, { ...view, openBytes: 2 ** 20, isMetadataLarge }),
     ];
   };
   assert.deepEqual(agesOf(settings, false), [5000, 7000, 0]);

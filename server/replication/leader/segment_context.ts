@@ -32,36 +32,37 @@ import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWarnings } from "./segment_warnings.ts";
 import type { StreamWindow } from "./stream_window.ts";
 
-/** Values of adjacent messages, packed as entries. */
+/** The values of consecutive messages, encoded as log entries. */
 export interface SourceValues extends Entries {
-  /** Offset of the first one. Without any, offset after messages that can't be read. */
+  /** Offset of the first message. If there is none, the offset after the unreadable messages that were skipped. */
   readonly firstOffset: number;
 }
 
-/** Reads a partition's committed messages by their offset, from whichever node and segment holds them. */
+/** Reads a partition's committed messages by offset, from any node and segment. */
 export interface MessageSource {
   /**
-   * Reads at least one message from `offset` on, which the caller knows to be committed, and at most `limits.count`.
-   * Fewer where `limits.maxBytes` or a segment ends, or where messages can't be read. None if there are only such ones.
+   * Reads up to `limits.count` messages starting at `offset`, which must be committed. Stops early at
+   * `limits.maxBytes`, at the end of a segment, or at unreadable messages. The result is empty only if it skips
+   * unreadable messages.
    */
   read(offset: number, limits: { count: number; maxBytes: number }): Promise<SourceValues>;
 }
 
-/** The nodes of a segment: its leader, and all that hold a replica. */
+/** The leader and replica set of a segment. */
 export interface Placement {
   leader: number;
   replicas: number[];
 }
 
-/** A clock that may also have `earliestWallMs`: the date by which ages are measured (`cluster_clock.ts`). */
+/** A clock with an optional `earliestWallMs`: the cluster time that ages are measured with (`cluster_clock.ts`). */
 export type SegmentClock = Clock & { earliestWallMs?: () => number };
 
-/** What the leader asks the replicas on other nodes. */
+/** The leader's RPC client for the replicas on other nodes. */
 export interface ReplicaLink {
-  /** `null` if there is a connection to the node; otherwise resolves when there is one. */
+  /** Returns `null` if the node is connected, or else a promise that resolves when it is. */
   connected: (node: number) => Promise<void> | null;
   probe: (node: number, target: SegmentTarget) => Promise<ReplicateResponse>;
-  /** Sends records. All that is sent in one turn of the event loop may travel together. */
+  /** Sends records. Calls in the same event loop turn may be batched. */
   send: (
     node: number,
     target: StreamTarget,
@@ -72,33 +73,36 @@ export interface ReplicaLink {
   queues: (node: number, target: SegmentTarget, wanted: SealedQueues) => Promise<Uint8Array>;
 }
 
-/** What the segments of one node share. */
+/** Dependencies that all open segments of a node share. */
 export interface SegmentContext {
   nodeId: number;
   nodeEpoch: string;
   store: LogStore;
   leases: Leases;
-  leadershipChecks: Pick<LeadershipChecks, "ask">;
+  leadershipChecks: Pick<LeadershipChecks, "request">;
   metadata: Metadata;
   clock: SegmentClock;
   random: Random;
   crc32c: Crc32c;
-  /** For what is asked once per append. */
+  /** A cheaper clock for the append path. */
   coarseClock: Clock;
   logger: Logger;
   meter: AppendMeter;
   producerBudget: ProducerBudget;
-  /** Learns which appends found no room. */
-  room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "rejectedByReplicas" | "taken">;
+  /** Tracks which appends failed on a full disk. */
+  diskSpace: Pick<
+    DiskSpace,
+    "isFull" | "mayFit" | "rejectedLocally" | "rejectedByReplicas" | "committed"
+  >;
   values: ValueBatches;
   warnings: SegmentWarnings;
-  /** Sealing and opening segments. Its subjects are partitions. */
+  /** Tracks failures to seal or open a segment, per partition. */
   rolloverJob: BackgroundJob;
-  /** For the streams to other replicas. */
+  /** Runs the replication streams' sends at the end of the event loop turn. */
   turn: TurnTasks;
-  /** The same: what may be on its way to a node. */
+  /** Returns the window that limits the bytes in flight to a node. */
   windowOf: (node: number) => StreamWindow;
-  /** Whether too few nodes for a majority of so many replicas have free disk space. */
+  /** Whether too few nodes have free space to form a write quorum for this replication factor. */
   isClusterDiskFull: (replicas: number) => boolean;
   /** `messageBytes`, `producersEveryBytes`: see `NodeBounds`. */
   limits: {
@@ -112,25 +116,25 @@ export interface SegmentContext {
   /** Absent on a node without a bucket. */
   storedLogs?: StoredLogs | undefined;
   manifests?: Manifests | undefined;
-  /**
-   * Chooses the leader and the replica set of the partition's next segment. `leader`: it should be this one; `null`: any.
-   */
+  /** Chooses the leader and replica set of the partition's next segment. `leader` is the preferred leader, if any. */
   placeNext: (partition: PartitionInfo, leader?: number | null) => Placement;
   sourceOf: (partition: string) => MessageSource;
-  /** Entries of the partition before this offset are committed and can be read here. See also `lastStableOffset`. */
+  /**
+   * Called when the committed messages before `endOffset` become readable locally, or the transaction state changes.
+   */
   onReadable: (partition: string, endOffset: number, lastStableOffset: number) => void;
-  /** The partition's segment is about to be closed for a planned seal. It may still take a record. */
+  /** Called just before a segment is closed for a rollover. The segment may still accept a record. */
   onSealing?: (partition: string) => void;
   events?: SegmentEvents | undefined;
 }
 
-/** Packed records without control records. */
+/** Encoded log records, without control records. */
 export interface Entries {
   readonly bytes: Uint8Array;
   /** Number of messages. */
   readonly count: number;
-  /** Gives the memory back: the bytes are invalid from then on. Call it at most once, or never to keep them. */
+  /** Releases the memory and invalidates `bytes`. Call it at most once; omit the call to retain the bytes. */
   readonly release?: (() => void) | undefined;
-  /** So many bytes before `bytes`, in the same memory, may be overwritten: for example with a header. Default: 0. */
+  /** Number of bytes before `bytes` in the same buffer that may be overwritten, such as with a header. Default: 0. */
   readonly headroomBefore?: number;
 }

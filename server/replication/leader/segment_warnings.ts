@@ -1,41 +1,41 @@
 /**
- * Warnings about open segments, summed over the partitions of a node.
+ * Warnings about open segments, aggregated over a node's partitions.
  *
  * @module
  */
 
 import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 
-/** What the log says when a node can't do something for segments that it leads. */
+/** Log messages for failures in the segments that this node leads. */
 export const TEXTS = {
   notSealed: {
     level: "warn",
-    one: "seal was not committed, trying again",
-    many: "seals were not committed, trying again",
+    one: "failed to commit a seal; retrying",
+    many: "failed to commit seals; retrying",
   },
   abandoned: {
     level: "warn",
-    one: "this node stops writing a segment that it leads",
-    many: "this node stops writing segments that it leads",
+    one: "abandoned an open segment; a recovery will seal it",
+    many: "abandoned open segments; a recovery will seal them",
   },
-  taken: {
+  leadershipLost: {
     level: "warn",
-    one: "this node was not heard for too long: another one takes over a segment that it led",
-    many: "this node was not heard for too long: others take over segments that it led",
+    one: "lost leadership of a segment; other nodes considered this node down",
+    many: "lost leadership of segments; other nodes considered this node down",
   },
   notUnpinned: {
     level: "warn",
-    one: "could not copy producer or queue state into the open segment; offloading waits for it",
-    many: "could not copy producer or queue state into open segments; offloading waits for it",
+    one: "failed to copy producer or queue state to the open segment; offloading is delayed",
+    many: "failed to copy producer or queue state to open segments; offloading is delayed",
   },
-  notAsked: {
+  recoveryNotRequested: {
     level: "warn",
-    one: "could not ask for a recovery",
-    many: "could not ask for recoveries",
+    one: "failed to request a segment recovery",
+    many: "failed to request segment recoveries",
   },
 } as const satisfies Record<string, AggregatedText>;
 
-/** One per node. */
+/** The node's aggregated log of segment warnings. Owned by `Segments`. */
 export class SegmentWarnings extends AggregatedLog<keyof typeof TEXTS> {
   constructor(parts: ConstructorParameters<typeof AggregatedLog>[0]) {
     super(parts, TEXTS);

@@ -1,6 +1,6 @@
 /**
- * The writer of an open segment. Only it appends, and only it knows what is committed. `open_segment.ts` connects it
- * to the streams to the other replicas, and to the planned seal.
+ * The writer of an open segment. It is the only component that appends to the segment, and it determines what is
+ * committed. `open_segment.ts` connects it to the replication streams and the rollover.
  *
  * @module
  */
@@ -42,13 +42,13 @@ import type { ReplicaStreams } from "./replica_feed.ts";
 import type { SegmentContext } from "./segment_context.ts";
 import { DISK_STALL_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
 
-/** How long a node with a full disk keeps a segment that has other replicas, milliseconds. */
+/** How long a leader with a full disk retains leadership of a replicated segment, in milliseconds. */
 export const DISK_FULL_GRACE_MS = 2000;
 
-const STALL = `no majority confirmed anything for ${STALLED_MS} ms`;
-const STALLED_DISK = `this node's disk wrote nothing for ${DISK_STALL_MS} ms`;
+const STALL = `no acknowledgement from a write quorum for ${STALLED_MS} ms`;
+const STALLED_DISK = `the local disk has stalled for ${DISK_STALL_MS} ms`;
 
-/** What the writers of a node share. */
+/** Dependencies that all segment writers of a node share. */
 export type WriterContext = Pick<
   SegmentContext,
   | "coarseClock"
@@ -58,43 +58,43 @@ export type WriterContext = Pick<
   | "meter"
   | "nodeId"
   | "onReadable"
-  | "room"
+  | "diskSpace"
   | "store"
 >;
 
-/** What a writer is made from. */
+/** Per-segment dependencies of a {@link SegmentWriter}. */
 export interface SegmentWriterParts {
   partition: string;
-  /** The segment's number, and the offset of its first entry in the partition. */
+  /** The segment's number, and the offset of its first message in the partition. */
   number: number;
   baseOffset: number;
   replicas: readonly number[];
-  /** This node's replica. Everything in it is committed when the writer is made. */
+  /** The local replica. All of its existing records are committed. */
   log: Log;
-  /** What the last control record in the log says, or held before the segment. */
+  /** The state in the log's last control record, or else the state inherited from the previous segment. */
   control: Control;
-  /** The largest timestamp in the log. */
+  /** The maximum timestamp in the log. */
   timestampMsMax?: number;
   /** `textEntries`: see `NodeConfig.maxTextSegmentEntries`. */
   limits: { entries: number; bytes: number; textEntries?: number | undefined };
-  /** To the other replicas. */
+  /** The streams to the followers. */
   streams: Pick<ReplicaStreams, "append" | "wake">;
   /** Called for the first append, and for the first one after {@link SegmentWriter.markIdle}. */
   onBusy: () => void;
-  /** Called once, when the writer has closed the segment: it is full, or a disk doesn't answer. */
+  /** Called once, when the writer closes the segment because it is full or a disk has stalled. */
   onClosed: () => void;
-  /** Called once, when the writer has abandoned the segment: a recovery must seal it. */
+  /** Called once, when the writer abandons the segment. A recovery must then seal it. */
   onAbandoned: (reason: string) => void;
   emit?: SegmentEmitter;
 }
 
-/** Where a segment ends: its number of entries, and of entries and control records. */
+/** The end of a segment: `offset` counts messages, and `position` also counts control records. */
 export interface SegmentEnd {
   offset: number;
   position: number;
 }
 
-/** Appends in order, and knows what is committed. Once closed, it stays closed. */
+/** Orders the appends of an open segment, and completes them when they are committed. Closing is permanent. */
 export class SegmentWriter {
   readonly #tracker: CommitTracker<AcceptedAppend>;
   readonly #context: WriterContext;
@@ -102,33 +102,35 @@ export class SegmentWriter {
   #closing: { resolve: () => void; reject: (error: Error) => void }[] | null = null;
   readonly baseOffset: number;
   readonly #partition: string;
-  /** What appends are told once the segment is abandoned. The error is made when one needs it: thousands end at once. */
+  /**
+   * The error message if the segment is abandoned. Errors are created lazily: thousands of segments may end together.
+   */
   #abandoned: string | null = null;
-  /** A stream reads from the log, and must be woken when more is written there. */
+  /** Whether a stream is reading from the log, and must be woken after the next local write. */
   isAwaited = false;
-  /** Appends that are on their way to this node's disk. */
+  /** Number of appends in flight to the local disk. */
   #inFlight = 0;
   readonly log: Log;
-  /** `null`: there are no other replicas. */
+  /** `null` if the segment has no followers. */
   readonly #streams: SegmentWriterParts["streams"] | null;
-  /** {@link applyPutLimit} lowers it. */
+  /** Maximum number of messages in the segment. {@link applyPutLimit} lowers it. */
   #entriesMax: number;
   readonly #bytesMax: number;
   #isBusy = false;
   #isClosed = false;
-  /** When the disk began to refuse appends because it is full. */
+  /** When the full disk started to reject appends. */
   #fullSinceMs: number | null = null;
-  /** The log's end after the last append. If it is smaller now, the log has taken records back. */
+  /** The log end after the last append. A lower log end means that the log has rolled back. */
   #endPosition: number;
   #timestampMsMax = -Infinity;
-  #takenBack = 0;
+  #rollbacks = 0;
   readonly number: number;
   readonly #parts: SegmentWriterParts;
-  /** See {@link isCutShort}. */
-  #isCutShort = false;
-  /** Once it is abandoned: since when nothing was committed and written here, or when it was abandoned. */
+  /** See {@link isSealedEarly}. */
+  #isSealedEarly = false;
+  /** Set on abandonment: when appends last made progress, or else the time of abandonment. */
   #waitingSinceMs = 0;
-  /** Ends the waits for a store that has too much to write. Those of an abandoned writer stay here until it has room. */
+  /** Wakes the appends that wait for a backlogged log store. Entries remain until it drains, even after abandonment. */
   #storeWaits: Set<() => void> | null = null;
   readonly #stalls = new StallDetector();
 
@@ -153,7 +155,7 @@ export class SegmentWriter {
     });
   }
 
-  /** For messages. */
+  /** Names the segment in errors. */
   get #name(): string {
     return `${this.#partition}/${this.number}`;
   }
@@ -163,14 +165,16 @@ export class SegmentWriter {
   }
 
   /**
-   * The end of what is committed: records, entries, and payload bytes, control records included. ⛔ Readers
-   * take what is undecided from here, too: an end that is only appended may be lost.
+   * The end of the committed records. ⛔ Reads must also take the transaction state from here, because an uncommitted
+   * transaction end may be lost.
    */
   get committed(): Readonly<SegmentPoint> {
     return this.#tracker.committed;
   }
 
-  /** Two parts of that, for each message to a replica. */
+  /**
+   * This getter and the next read single fields of {@link committed}, without an allocation per replication request.
+   */
   get committedOffset(): number {
     return this.#tracker.committedOffset;
   }
@@ -179,49 +183,49 @@ export class SegmentWriter {
   }
 
   /**
-   * Committed entries that this node's own log has written. They may lag behind `committed`, since a majority of
-   * other replicas is sometimes faster than this node's disk.
+   * Number of committed messages that are written to the local log. It can lag behind `committed`, because the
+   * followers may form a quorum before the local write completes.
    */
   get readableOffset(): number {
     return this.#tracker.doneOffset;
   }
 
-  /** Everything accepted is committed, and written to this node's own log. */
+  /** Whether all accepted appends are committed and written to the local log. */
   get isQuiescent(): boolean {
     return this.#tracker.donePosition === this.log.endPosition;
   }
 
   /**
-   * The segment ends where a majority has everything, though the log has more: a disk didn't answer. ⛔ Nothing behind that
-   * end was acknowledged, or will be.
+   * Whether a stalled disk made the writer end the segment at the commit position, before the log end. ⛔ No record
+   * beyond that position is ever acknowledged.
    */
-  get isCutShort(): boolean {
-    return this.#isCutShort;
+  get isSealedEarly(): boolean {
+    return this.#isSealedEarly;
   }
 
-  /** The writer has abandoned the segment: a recovery must seal it. */
+  /** Whether the writer has abandoned the segment. A recovery must then seal it. */
   get isAbandoned(): boolean {
     return this.#abandoned !== null;
   }
 
-  /** It was abandoned, and this node's disk hasn't done everything yet that appends waited for before. */
+  /** Whether the segment is abandoned, and local disk operations from before that are still pending. */
   get isDiskLagging(): boolean {
     return this.#abandoned !== null && (this.#inFlight > 0 || !!this.#storeWaits?.size);
   }
 
-  /** The same, and nothing has moved for {@link DISK_STALL_MS}. */
+  /** Whether {@link isDiskLagging} holds, and there has been no progress for {@link DISK_STALL_MS}. */
   get isDiskUnresponsive(): boolean {
     return this.isDiskLagging &&
       this.#context.coarseClock.nowMs() - this.#waitingSinceMs >= DISK_STALL_MS;
   }
 
-  /** Whether the next append must wait for the store. */
+  /** Whether the next append must wait for the log store's backlog. */
   get mustWaitForStore(): boolean {
     return this.#context.store.backlogged;
   }
 
   /**
-   * Whether `committed` was the partition's end at most one lease duration ago. Without a lease, others may have
+   * Whether `committed` was the high watermark at most one lease duration ago. Without a lease, other nodes may have
    * sealed the segment and continued in the next one.
    */
   get hasLease(): boolean {
@@ -229,38 +233,39 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether the partition ends here, as far as this node knows. Only {@link confirmHighWatermark} makes sure. It is false once the
-   * segment is closed: its seal may be committed, and others may append to the next segment, before this node knows.
+   * Whether local state indicates that this is the partition's last segment. Only {@link confirmHighWatermark} proves
+   * it. False once the segment is closed, because the next segment may accept appends before this node applies the
+   * seal.
    */
   get mayBeEnd(): boolean {
     return this.#context.leases.isValid && !this.#isClosed;
   }
 
   /**
-   * Asks a majority (leadership_check.ts). True: everything that was acknowledged before this call is before `committed`.
-   * False: nobody can tell now, or `isWanted` has returned false.
+   * Runs a leadership check (leadership_check.ts). Returns true if `committed` includes everything that was
+   * acknowledged before this call. Returns false if that can't be confirmed now, or if `isWanted` returned false.
    */
   async confirmHighWatermark(isWanted: () => boolean): Promise<boolean> {
     if (!this.mayBeEnd) return false;
-    const question = this.#context.leadershipChecks.ask();
-    const isAnswered = question.isAnswered ||
-      await question.answer(() => this.mayBeEnd && isWanted());
-    // ⛔ The answer may have brought the seal.
-    return isAnswered && !this.#isClosed;
+    const check = this.#context.leadershipChecks.request();
+    const isConfirmed = check.isConfirmed ||
+      await check.wait(() => this.mayBeEnd && isWanted());
+    // ⛔ The check may have applied a seal to local metadata.
+    return isConfirmed && !this.#isClosed;
   }
 
   get isFull(): boolean {
     return this.log.endOffset >= this.#entriesMax || this.log.payloadBytes >= this.#bytesMax;
   }
 
-  /** Call it before an append with values of `PUT`: see `NodeConfig.maxTextSegmentEntries`. */
+  /** Applies `NodeConfig.maxTextSegmentEntries`. Call it before appending values from `PUT`. */
   applyPutLimit(): void {
     this.#entriesMax = Math.min(this.#entriesMax, this.#parts.limits.textEntries ?? Infinity);
   }
 
   /**
-   * Returns `null` if the segment and the store take an append now, otherwise a promise. ⛔ After it, call this again,
-   * and wait for nothing else before the append: another one that waited may just have filled the segment.
+   * Returns `null` if the segment and the log store can accept an append now, or else a promise. ⛔ After awaiting it,
+   * call this again, and await nothing else before the append: another waiting append may have filled the segment.
    *
    * @throws {NotLeaderError | SegmentClosedError}
    */
@@ -270,53 +275,55 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends records immediately, which {@link mustWait} has allowed: all of them, even beyond the segment's limit, or none.
-   * They are copied before this returns. `caller` is resolved when they are committed, with the offset of the first one in
-   * the segment. It is rejected with:
+   * Appends records atomically, even beyond the segment's limit. Call it only when {@link mustWait} returns `null`. The
+   * records are copied before this returns. When they are committed, `caller` is resolved with the first offset
+   * relative to the segment. Otherwise it is rejected with:
    *
    * - `NotLeaderError`, `SegmentClosedError`: nothing was appended.
-   * - `OutcomeUnknownError`: no majority confirmed them in time, a recovery took over, or this node's disk failed after a
-   *   replica may have stored them.
-   * - `DiskFullError`, or another error of the storage: nothing is kept, here or on another replica.
+   * - `OutcomeUnknownError`: the write quorum timed out, a recovery started, or the local disk failed after a follower
+   *   may have stored the records.
+   * - `DiskFullError` or another storage error: no replica retains the records.
    *
-   * Only the first outcome counts, and more may follow. ⛔ The writer reports it in the middle of its work: the caller may
-   * neither throw nor call the writer.
+   * `caller` must ignore all outcomes after the first. ⛔ It is called inside the writer's operations, so it must not
+   * throw or call the writer.
    */
-  appendWhole(caller: AppendWaiter, batch: RecordBatch): void {
+  appendAtomically(caller: AppendWaiter, batch: RecordBatch): void {
     this.#append(batch, caller, this.#context.coarseClock.nowMs());
     if (this.isFull) this.#closeNow();
   }
 
-  /** Returns the largest timestamp of the segment, this one included. */
+  /** Records a timestamp, and returns the segment's new maximum. */
   recordTimestamp(timestampMs: number): number {
     return this.#timestampMsMax = Math.max(this.#timestampMsMax, timestampMs);
   }
 
-  /** The largest timestamp of the segment, milliseconds since 1970. -1: unknown. */
+  /** The segment's maximum timestamp, in milliseconds since the Unix epoch. -1 if unknown. */
   get timestampMsMax(): number {
     return this.#timestampMsMax;
   }
 
-  /** Whether too few nodes have free disk space for this segment, or the next one, to take anything. */
+  /** Whether too few nodes have free space for this segment or its successor to accept appends. */
   get isClusterDiskFull(): boolean {
     return this.#context.isClusterDiskFull(this.#parts.replicas.length);
   }
 
   /**
-   * Refuses a batch for which a majority has no room. It would delay the cursor's moves behind it until a recovery
-   * copies it to full disks, with space from their reserve. Also refuses it at the end of the segment numbers.
+   * Rejects a batch if no write quorum has space for it. The batch would block later cursor moves until a recovery
+   * copies it into the reserved space of full disks. Also rejects it if the partition has run out of segment numbers.
    */
   mustHaveCapacityFor(lengthBytes: number): void {
     mustBeWritable(this.#partition, this.number);
-    if (this.#isAlone || this.#context.room.mayFit(lengthBytes) || !this.isClusterDiskFull) return;
+    if (this.#isAlone || this.#context.diskSpace.mayFit(lengthBytes) || !this.isClusterDiskFull) {
+      return;
+    }
     throw new DiskFullError(
-      "Too few nodes have room on their disks. Nothing was appended; make room and try again.",
+      "Too few nodes have free disk space. Nothing was appended; free disk space and retry.",
     );
   }
 
   /**
-   * Waits until the store takes appends again, or the segment is abandoned. After {@link DISK_STALL_MS} another node should
-   * take over.
+   * Waits until the log store accepts appends again, or the segment is abandoned. After {@link DISK_STALL_MS} it
+   * abandons a replicated segment, so that another node becomes leader.
    */
   async #waitForStore(): Promise<void> {
     const { coarseClock: clock, store } = this.#context;
@@ -332,17 +339,17 @@ export class SegmentWriter {
     this.abandon(STALLED_DISK);
   }
 
-  /** What the last control record says that can be part of the sealed segment. */
+  /** The state in the last control record that can be part of the sealed segment. */
   get control(): Control {
-    return this.#isCutShort ? this.#tracker.committed.control : this.#tracker.lastControl;
+    return this.#isSealedEarly ? this.#tracker.committed.control : this.#tracker.lastControl;
   }
 
-  /** Appends a move of the shared cursor. A full segment still takes it while it is open. */
+  /** Appends a move of the shared cursor. A full segment accepts it until the segment is closed. */
   moveCursor(offset: number): Promise<void> {
     return this.appendControl((before) => [encodeMove(before, offset)]);
   }
 
-  /** Appends a table of producers. It repeats where the cursor is. `isUrgent`: also if the disks are full. */
+  /** Appends a snapshot of the producer table, which also carries the cursor. `isUrgent` skips the free space check. */
   appendTable(
     table: ProducerTable,
     { isUrgent, nowMs }: { isUrgent: boolean; nowMs: number },
@@ -355,10 +362,10 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends the beginning or the end of a transaction immediately, which {@link mustWait} has allowed. ⛔ The record and what
-   * follows it are one append, so no replica has one without the other.
+   * Appends the record that begins or ends a transaction. Call it only when {@link mustWait} returns `null`. ⛔ The
+   * record and the batches after it form one append, so no replica has one without the other.
    *
-   * @param behind The first batches, or the marker; `null`: nothing.
+   * @param behind The transaction's first batches, its marker, or `null`.
    */
   appendStep(payload: Uint8Array, behind: RecordBatch | null): Promise<number> {
     const caller = Promise.withResolvers<number>();
@@ -373,7 +380,7 @@ export class SegmentWriter {
     return caller.promise;
   }
 
-  /** Appends control records at once, before it returns. `encode` gets what the one before them says, and their position. */
+  /** Appends control records synchronously. `encode` receives the previous control state and the records' position. */
   async appendControl(
     encode: (before: Control, position: number) => readonly Uint8Array[],
   ): Promise<void> {
@@ -390,7 +397,7 @@ export class SegmentWriter {
     await caller.promise;
   }
 
-  /** Resolves when everything that is in the log now is committed, and fails as the last append does. */
+  /** Resolves when all records currently in the log are committed. Rejects if the last append fails. */
   async allCommitted(): Promise<void> {
     this.recordRollback();
     if (this.isQuiescent) return;
@@ -402,9 +409,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Returns how often the log has taken records back. That happens when an append fails: then the log removes all that
-   * wasn't durable, and continues from there. ⛔ Not if there are other replicas: they may hold the removed records, so
-   * nothing may be appended at their positions.
+   * Detects a new rollback, and returns the total number of rollbacks. When an append fails, the log removes all
+   * records that aren't durable and continues from there. ⛔ A replicated segment is abandoned instead: followers may
+   * have the removed records, so their positions must not be reused.
    *
    * @throws {SegmentClosedError}
    */
@@ -412,71 +419,68 @@ export class SegmentWriter {
     const { endPosition } = this.log;
     if (endPosition !== this.#endPosition) {
       if (!this.#isAlone) {
-        this.abandon("this node's disk failed an append");
+        this.abandon("a local disk write failed");
         this.mustAccept();
       }
       this.#tracker.retract(endPosition);
       this.#endPosition = endPosition;
-      this.#takenBack++;
+      this.#rollbacks++;
     }
-    return this.#takenBack;
+    return this.#rollbacks;
   }
 
-  /** What {@link recordRollback} would return, if it has nothing to note; otherwise -1. */
-  get takenBack(): number {
-    return this.log.endPosition === this.#endPosition ? this.#takenBack : -1;
+  /** The number of rollbacks, or -1 if {@link recordRollback} has not recorded the latest one yet. */
+  get rollbacks(): number {
+    return this.log.endPosition === this.#endPosition ? this.#rollbacks : -1;
   }
 
-  /** @throws {NotLeaderError | SegmentClosedError} if nothing may be appended here now. */
+  /** @throws {NotLeaderError | SegmentClosedError} if the segment can't accept appends now. */
   mustAccept(): void {
     if (this.#isClosed) {
-      throw new SegmentClosedError(`${this.#name} is closed: the next segment takes appends`);
+      throw new SegmentClosedError(`${this.#name} is closed: retry on the next segment`);
     }
     if (!this.#context.leases.isValid) {
       throw new NotLeaderError(
         `node ${this.#context.nodeId} holds no lease for ${this.#name}: ` +
-          `it has not heard from a majority recently`,
+          `it has lost contact with the quorum`,
       );
     }
   }
 
-  /** How many records the replica lacks. */
+  /** Returns a replica's lag, in log records. */
   lagOf(replica: number): number {
     return this.log.endPosition - this.#tracker.durableOn(replica);
   }
 
-  /** Everything before `position` is durable on another replica. */
+  /** Records a follower's durable position. */
   acknowledge(replica: number, position: number): void {
     this.#acknowledge(replica, position, null);
     this.#maybeClosed();
   }
 
-  /** Nobody calls {@link expire} any more, until `onBusy` is called again. */
+  /** Records that calls of {@link expire} have stopped. The next append calls `onBusy` to resume them. */
   markIdle(): void {
     this.#isBusy = false;
   }
 
-  /**
-   * Ends appends that have waited too long for a majority or a disk. Abandons the segment if nothing is committed for
-   * long.
-   */
+  /** Times out appends that wait for the write quorum or a disk. Abandons the segment if commits have stalled. */
   expire(nowMs: number): void {
     this.#maybeHandleStall(nowMs);
     const late = () =>
       new OutcomeUnknownError(
-        `too few replicas of ${this.#name} confirmed it within ${REQUEST_TIMEOUT_MS} ms ` +
-          `(nodes ${this.#parts.replicas.join(", ")}): it may or may not be kept`,
+        `timed out after ${REQUEST_TIMEOUT_MS} ms waiting for a write quorum of ${this.#name} ` +
+          `(nodes ${this.#parts.replicas.join(", ")}): the outcome is unknown`,
       );
     for (let next = this.#tracker.waiting; next !== null; next = next.next) {
       if (next.deadlineMs < 0 || next.deadlineMs > nowMs) continue;
       next.deadlineMs = -1; // it may still be committed
-      next.refuse(late());
+      next.fail(late());
     }
   }
 
   /**
-   * Accepts no more appends. Resolves when everything accepted is committed or refused: from then on `committed`
-   * is final. ⛔ Nothing is acknowledged after that (spec/DESIGN.md §6).
+   * Stops accepting appends. Resolves when every accepted append is committed or rejected, which makes `committed`
+   * final. ⛔ Nothing is acknowledged after that (docs/internals/replication.md).
    *
    * @throws {OutcomeUnknownError} if the segment is abandoned meanwhile.
    */
@@ -490,10 +494,10 @@ export class SegmentWriter {
   }
 
   /**
-   * ⛔ Accepts and acknowledges nothing from here on. A recovery seals the segment, or this node's own log failed to
-   * keep records that other replicas may hold.
+   * ⛔ Stops accepting and acknowledging appends. Called if a recovery is sealing the segment, or if the local log lost
+   * records that followers may have.
    *
-   * @param end Where the segment was sealed: what lies behind was certainly not kept. `null`: nobody knows yet.
+   * @param end The sealed end, or `null` if unknown. Appends beyond it are known to be discarded.
    */
   abandon(reason: string, end: SegmentEnd | null = null): void {
     if (this.#abandoned) return;
@@ -502,21 +506,20 @@ export class SegmentWriter {
     this.#waitingSinceMs = reason === STALLED_DISK
       ? -Infinity
       : this.#stalls.sinceMs ?? this.#context.coarseClock.nowMs();
-    this.#abandoned =
-      `${this.#name} was taken from its leader (${reason}): it may or may not be kept`;
+    this.#abandoned = `the leader abandoned ${this.#name} (${reason}): the outcome is unknown`;
     this.#tracker.finish();
-    let cutOff: Error | undefined, unknown: Error | undefined;
-    // The disk may never answer, and these appends wait for it even if a majority of others has them.
+    let discarded: Error | undefined, unknown: Error | undefined;
+    // Complete the appends now. They wait for the local disk even after a quorum of followers, and it may be stalled.
     for (let next = this.#tracker.waiting; next !== null; next = next.next) {
-      if (end !== null && next.isBehind(end)) {
-        next.refuse(
-          cutOff ??= new SegmentClosedError(
-            `${this.#name} was sealed before it: nothing was appended`,
+      if (end !== null && next.isBeyond(end)) {
+        next.fail(
+          discarded ??= new SegmentClosedError(
+            `${this.#name} was sealed before this append: nothing was appended`,
           ),
         );
       } else if (end !== null && next.position <= this.#tracker.committedPosition) {
-        next.answer();
-      } else next.refuse(unknown ??= new OutcomeUnknownError(this.#abandoned));
+        next.succeed();
+      } else next.fail(unknown ??= new OutcomeUnknownError(this.#abandoned));
     }
     for (const wake of this.#storeWaits ?? []) wake();
     this.#maybeClosed();
@@ -529,41 +532,41 @@ export class SegmentWriter {
       committedPosition: this.#tracker.committedPosition,
       donePosition: this.#tracker.donePosition,
       isAlone: this.#isAlone,
-      isCutShort: this.#isCutShort,
+      isSealedEarly: this.#isSealedEarly,
       hasLease: this.hasLease,
     }, nowMs);
     if (stall === null) return;
     if (!stall.isLocalDisk) this.#markStalled();
-    if (stall.action === "cutShort") return this.#cutShort();
+    if (stall.action === "sealEarly") return this.#sealEarly();
     if (stall.action === "abandon") return this.abandon(stall.isLocalDisk ? STALLED_DISK : STALL);
-    const error = new OutcomeUnknownError(`${STALLED_DISK}: it may or may not be kept`);
-    for (let next = this.#tracker.waiting; next !== null; next = next.next) next.refuse(error);
+    const error = new OutcomeUnknownError(`${STALLED_DISK}: the outcome is unknown`);
+    for (let next = this.#tracker.waiting; next !== null; next = next.next) next.fail(error);
   }
 
   /**
-   * Ends the segment at what is committed, as a planned rollover does. The seal says that the rest is nowhere. So its
-   * clients need not be told that the outcome is unknown: it goes to the next segment. If the seal isn't committed soon,
-   * the writer abandons the segment.
+   * Ends the segment at the commit position, like a rollover. The seal proves that the later appends are discarded, so
+   * they can be retried on the next segment instead of failing with an unknown outcome. If the seal isn't committed
+   * soon, the writer abandons the segment.
    */
-  #cutShort(): void {
-    this.#isCutShort = true;
+  #sealEarly(): void {
+    this.#isSealedEarly = true;
     this.#tracker.finish();
     this.#closeNow();
     this.#maybeClosed();
   }
 
   /**
-   * If the cause was full disks, remember the length. Then the next segment that this node leads needn't try an append
-   * of that length.
+   * If full disks caused the stall, records the size of the blocked append. The next segment that this node leads can
+   * then reject an append of that size immediately.
    */
   #markStalled(): void {
     const first = this.#tracker.waiting;
     if (first && this.isClusterDiskFull) {
-      this.#context.room.rejectedByReplicas(first.lengthBytes);
+      this.#context.diskSpace.rejectedByReplicas(first.lengthBytes);
     }
   }
 
-  /** @param nowMs By the clock; `null`: it wasn't read yet. */
+  /** @param nowMs The current time, or `null` if the caller hasn't read the clock. */
   #acknowledge(replica: number, position: number, nowMs: number | null): void {
     const tracker = this.#tracker;
     const { committedPosition: before, committedTransactions, doneOffset: readable } = tracker;
@@ -572,7 +575,7 @@ export class SegmentWriter {
     if (length === before && replica !== this.#context.nodeId) return;
     if (length !== before) this.#emit?.({ kind: "commit", length });
     for (let done = tracker.takeDone(); done !== null; done = tracker.takeDone()) {
-      this.#answer(done, nowMs ??= this.#context.coarseClock.nowMs());
+      this.#succeed(done, nowMs ??= this.#context.coarseClock.nowMs());
     }
     const { committedOffset, committedTransactions: transactions, doneOffset } = tracker;
     if (doneOffset === readable && transactions === committedTransactions) return;
@@ -580,7 +583,7 @@ export class SegmentWriter {
     this.#context.onReadable(this.#partition, this.baseOffset + doneOffset, lastStableOffset);
   }
 
-  /** @param control What it says, if it begins with a control record. */
+  /** @param control The new control state, if the batch starts with a control record. */
   #append(batch: RecordBatch, caller: AppendWaiter, acceptedMs: number, control?: Control): void {
     try {
       mustFitIntoMessage(batch);
@@ -596,7 +599,7 @@ export class SegmentWriter {
     append.hasMessages = control === undefined ? batch.entryCount > 0 : hasMessages(batch);
     append.control = control ?? this.#tracker.lastControl;
     log.appendFor(append, batch);
-    // The log has refused the batch (the store has failed, or the batch is too large). The append will hear why.
+    // The log rejected the batch (the store has failed, or the batch is too large). `onNotWritten` gets the error.
     if (log.endPosition === position) return;
     append.position = this.#endPosition = log.endPosition;
     append.offset = log.endOffset;
@@ -610,14 +613,12 @@ export class SegmentWriter {
     this.#inFlight++;
   }
 
-  /**
-   * For the appends: this node's own disk has one, and counts as one replica. It is answered once a majority has it.
-   */
+  /** Called when the local write has completed, which counts as one replica toward the write quorum. */
   onWritten(append: AcceptedAppend): void {
     const { position } = append;
-    if (position < 0) return append.answer(); // the batch was empty
+    if (position < 0) return append.succeed(); // the batch was empty
     this.#inFlight--;
-    if (this.#abandoned !== null) return append.refuse(new OutcomeUnknownError(this.#abandoned));
+    if (this.#abandoned !== null) return append.fail(new OutcomeUnknownError(this.#abandoned));
     this.#tracker.written(append);
     const nowMs = this.#context.coarseClock.nowMs();
     append.deadlineMs = Math.floor(nowMs) + REQUEST_TIMEOUT_MS;
@@ -630,49 +631,49 @@ export class SegmentWriter {
     this.#maybeClosed();
   }
 
-  /** For the appends: this node's own disk doesn't have one. */
+  /** Called when the local write has failed. */
   onNotWritten(append: AcceptedAppend, error: Error): void {
     if (append.position < 0) {
       this.#recordImmediateRejection(append, error);
-      return append.refuse(error);
+      return append.fail(error);
     }
     this.#inFlight--;
     this.#emit?.({ kind: "takeBack", length: this.log.endPosition });
-    if (error instanceof DiskFullError) this.#context.room.refused(append.lengthBytes);
+    if (error instanceof DiskFullError) this.#context.diskSpace.rejectedLocally(append.lengthBytes);
     if (this.#isAlone) {
       this.recordRollback();
-      append.refuse(asOutcome(error));
+      append.fail(asOutcome(error));
     } else {
-      // ⛔ Other replicas may hold the records that this log has removed. So their positions must not be written again.
-      // And a recovery may commit them, so the client must not be told that they were refused.
-      this.abandon(`this node's disk failed an append (${error.message})`);
-      append.refuse(new OutcomeUnknownError(this.#abandoned!));
+      // ⛔ Followers may have the records that the local log rolled back, so their positions must not be reused. A
+      // recovery may also commit them, so the client must get an unknown outcome instead of a rejection.
+      this.abandon(`a local disk write failed (${error.message})`);
+      append.fail(new OutcomeUnknownError(this.#abandoned!));
     }
     this.#maybeClosed();
   }
 
-  #answer(append: AcceptedAppend, nowMs: number): void {
+  #succeed(append: AcceptedAppend, nowMs: number): void {
     const { acceptedMs, entries, lengthBytes } = append;
     if (append.hasMessages) {
-      this.#context.room.taken(lengthBytes);
+      this.#context.diskSpace.committed(lengthBytes);
       this.#context.meter.add({ entries, lengthBytes }, nowMs - acceptedMs);
     }
-    append.answer();
+    append.succeed();
   }
 
   /**
-   * A node with a full disk gives the segment to another node with room, but only after a while: it may soon have room
-   * again. The only replica can't be given away, so its node reports the full disk at once.
+   * A leader with a full disk abandons the segment to a node with free space, after a grace period in which space may
+   * be freed. A sole replica can't fail over, so it reports the full disk immediately.
    */
   #recordImmediateRejection({ lengthBytes }: AcceptedAppend, error: Error): void {
     if (!(error instanceof DiskFullError)) return;
-    const { coarseClock, room } = this.#context;
+    const { coarseClock, diskSpace } = this.#context;
     const nowMs = coarseClock.nowMs();
     this.#fullSinceMs ??= nowMs;
     const isOnly = this.#isAlone;
     if (!isOnly && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
-    room.refused(lengthBytes);
-    if (!isOnly && !this.isClusterDiskFull) this.abandon("this node's disk is full");
+    diskSpace.rejectedLocally(lengthBytes);
+    if (!isOnly && !this.isClusterDiskFull) this.abandon("the local disk is full");
   }
 
   #closeNow(): void {
@@ -691,22 +692,22 @@ export class SegmentWriter {
       }
     }
     const isDrained = this.#inFlight === 0 && this.committed.position === this.log.endPosition;
-    if (isDrained || this.#isCutShort) {
+    if (isDrained || this.#isSealedEarly) {
       for (const { resolve } of this.#closing.splice(0)) resolve();
     }
   }
 }
 
-/** ⛔ No other replica could ever get a longer append. The segment could neither go on nor be sealed. */
+/** ⛔ A larger append could never be replicated, so the segment could neither advance nor be sealed. */
 function mustFitIntoMessage({ bytes: { length } }: RecordBatch): void {
   if (length <= APPEND_BYTES_MAX) return;
-  throw new TooLargeError(`an append has ${length} bytes, and the limit is ${APPEND_BYTES_MAX}`);
+  throw new TooLargeError(`append of ${length} bytes exceeds the limit of ${APPEND_BYTES_MAX}`);
 }
 
-/** After a failed sync, the entry may still be there when the node is started again (spec/DECISIONS.md, 15). */
+/** After a failed sync, the records may still be present after a restart (docs/internals/crash-recovery.md). */
 function asOutcome(error: unknown): unknown {
   if (!(error instanceof StoreFailedError)) return error;
   return new OutcomeUnknownError(
-    `this node's disk failed, it may or may not be kept: ${error.message}`,
+    `the local disk failed, so the outcome is unknown: ${error.message}`,
   );
 }

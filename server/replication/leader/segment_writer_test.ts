@@ -18,7 +18,7 @@ import { appendTo, openWriter } from "../../../tests/helpers/replication/mod.ts"
 
 const entry = batchOf(new Uint8Array(10));
 
-/** Accepts an append that no other replica confirms, and lets the writer notice it. */
+/** Accepts an append that no follower acknowledges, and lets the writer detect the stall. */
 async function stalledWriter() {
   const opened = await openWriter([1, 2, 3]);
   const { clock, writer } = opened;
@@ -32,15 +32,15 @@ async function stalledWriter() {
   return { ...opened, waiting };
 }
 
-Deno.test("SegmentWriter.expire() ends a segment where a majority has everything if a disk doesn't answer", async () => {
+Deno.test("SegmentWriter.expire() ends a segment at the commit position if a disk stalls", async () => {
   const { clock, writer, abandoned, waiting } = await stalledWriter();
-  assert.equal(writer.isCutShort, true);
+  assert.equal(writer.isSealedEarly, true);
   await clock.settle(writer.close()); // the seal may be proposed
-  // ⛔ The seal is on its way. What is confirmed now isn't part of the segment.
+  // ⛔ The seal is in flight. Records that are acknowledged now aren't part of the segment.
   writer.acknowledge(2, 2);
   assert.equal(writer.committed.offset, 1);
   writer.abandon("it is sealed", { offset: 1, position: 1 });
-  // Whoever routes it sends it to the next segment.
+  // The router retries it on the next segment.
   await assert.rejects(waiting, SegmentClosedError);
   assert.equal(abandoned.length, 1);
 });
@@ -51,14 +51,14 @@ Deno.test('SegmentWriter.abandon() answers "outcome unknown" if a recovery has s
   await assert.rejects(waiting, OutcomeUnknownError);
 });
 
-Deno.test("SegmentWriter.expire() abandons a segment in which nothing is committed, and whose seal isn't either", async () => {
+Deno.test("SegmentWriter.expire() abandons a segment if neither appends nor its seal are committed", async () => {
   const { clock, writer, abandoned } = await openWriter([1, 2, 3]);
   const first = appendTo(writer, entry);
   await clock.runFor(1);
   writer.expire(0);
   writer.acknowledge(2, 1);
   await clock.settle(first);
-  writer.expire(STALLED_MS); // nothing waits
+  writer.expire(STALLED_MS); // nothing is pending
   const second = assert.rejects(appendTo(writer, entry), OutcomeUnknownError);
   await clock.runFor(1);
   writer.expire(2 * STALLED_MS);
@@ -69,23 +69,23 @@ Deno.test("SegmentWriter.expire() abandons a segment in which nothing is committ
   await second;
 });
 
-Deno.test("SegmentWriter passes on each refusal of its log", async () => {
+Deno.test("SegmentWriter propagates every error from its log", async () => {
   const { clock, drive, writer } = await openWriter([1]);
   drive.fail({ op: "sync", code: "Io", times: 1 });
   const mustFail = (how: new (message: string) => Error = StoreFailedError) =>
     assert.rejects(appendTo(writer, entry), how);
-  await clock.settle(mustFail(OutcomeUnknownError)); // its sync failed: a restart may find it
+  await clock.settle(mustFail(OutcomeUnknownError)); // its sync failed, so a restart may recover it
   await clock.settle(Promise.all([mustFail(), mustFail()]));
 });
 
-Deno.test("SegmentWriter refuses what no message to another node can hold", async () => {
+Deno.test("SegmentWriter rejects an append that is too large to replicate", async () => {
   const { writer } = await openWriter([1, 2, 3]);
   const { log } = writer;
   const asked: number[] = [];
   const append = log.appendFor.bind(log);
   log.appendFor = (waiter, batch) => {
     asked.push(batch.bytes.length);
-    append(waiter, batch); // the simulated store takes less
+    append(waiter, batch); // the simulated log store has a lower limit
   };
   for (const more of [0, 1]) {
     const batch = batchOf(new Uint8Array(APPEND_BYTES_MAX - RECORD_HEADER_BYTES + more));
@@ -124,12 +124,12 @@ Deno.test('SegmentWriter.moveCursor() answers "outcome unknown" if its disk fail
 });
 
 Deno.test('SegmentWriter answers "disk full" and reports it if it has the only replica', async () => {
-  const { clock, drive, refused, writer, abandoned } = await openWriter([1]);
+  const { clock, drive, rejectedLocally, writer, abandoned } = await openWriter([1]);
   drive.capacityBytes = drive.usedBytes;
   const error = await clock.settle(failureOf(() => appendTo(writer, entry)));
   assert.ok(error instanceof DiskFullError, String(error));
   assert.deepEqual(abandoned, []);
-  assert.deepEqual(refused, [entry.bytes.length]);
+  assert.deepEqual(rejectedLocally, [entry.bytes.length]);
 });
 
 Deno.test("SegmentWriter abandons a segment when its disk has been full for a while", async () => {
@@ -140,30 +140,31 @@ Deno.test("SegmentWriter abandons a segment when its disk has been full for a wh
     if (!isFull || batch.entryCount === 0) append(waiter, batch);
     else queueMicrotask(() => waiter.reject(new DiskFullError("full")));
   };
-  const refused = () => clock.settle(assert.rejects(appendTo(writer, entry), DiskFullError));
+  const rejectedLocally = () =>
+    clock.settle(assert.rejects(appendTo(writer, entry), DiskFullError));
   const taken = (appended: Promise<unknown>) => {
     writer.acknowledge(2, writer.log.endPosition);
     return clock.settle(appended);
   };
-  await refused();
+  await rejectedLocally();
   await clock.runFor(DISK_FULL_GRACE_MS);
   isFull = false;
   await taken(appendTo(writer, entry));
   isFull = true;
-  await refused();
-  assert.equal(abandoned.length, 0, "it has had room since it was full");
-  // A full disk takes control records too, so they don't show that there is room.
+  await rejectedLocally();
+  assert.equal(abandoned.length, 0, "it has had diskSpace since it was full");
+  // A full disk accepts control records, so they don't indicate free space.
   await clock.runFor(DISK_FULL_GRACE_MS);
   await taken(writer.moveCursor(1));
   setFullEverywhere(true);
-  await refused();
-  assert.equal(abandoned.length, 0, "no other node has room");
+  await rejectedLocally();
+  assert.equal(abandoned.length, 0, "no other node has diskSpace");
   setFullEverywhere(false);
-  await refused();
+  await rejectedLocally();
   assert.equal(abandoned.length, 1);
 });
 
-Deno.test("SegmentWriter.expire() abandons a segment if its own disk doesn't answer, though the others commit", async () => {
+Deno.test("SegmentWriter.expire() abandons a segment if the local disk stalls, even if followers commit", async () => {
   const { clock, writer, abandoned } = await openWriter([1, 2, 3]);
   const append = writer.log.appendFor.bind(writer.log);
   writer.log.appendFor = (_, batch) => append({ resolve: () => {}, reject: () => {} }, batch);
@@ -178,7 +179,7 @@ Deno.test("SegmentWriter.expire() abandons a segment if its own disk doesn't ans
   await clock.settle(appended);
 });
 
-Deno.test("SegmentWriter ends appends that wait for a silent disk, but keeps a segment without other replicas", async () => {
+Deno.test("SegmentWriter fails appends on a stalled disk, but keeps an unreplicated segment open", async () => {
   const { clock, store, writer, abandoned } = await openWriter([1]);
   const append = writer.log.appendFor.bind(writer.log);
   let answer = () => {};
@@ -186,17 +187,17 @@ Deno.test("SegmentWriter ends appends that wait for a silent disk, but keeps a s
     const resolve = (position: number) => answer = () => waiter.resolve(position);
     append({ resolve, reject: (error) => waiter.reject(error) }, batch);
   };
-  let isAnswered = false;
+  let isConfirmed = false;
   const appended = assert.rejects(appendTo(writer, entry), OutcomeUnknownError)
-    .then(() => isAnswered = true);
+    .then(() => isConfirmed = true);
   await clock.runFor(10);
   writer.expire(0);
   writer.expire(DISK_STALL_MS - 1);
   await clock.runFor(10);
-  assert.equal(isAnswered, false);
+  assert.equal(isConfirmed, false);
   writer.expire(DISK_STALL_MS);
   await clock.runFor(10);
-  assert.equal(isAnswered, true);
+  assert.equal(isConfirmed, true);
   await appended;
   answer();
   await clock.runFor(10);
@@ -208,7 +209,7 @@ Deno.test("SegmentWriter ends appends that wait for a silent disk, but keeps a s
   assert.deepEqual(abandoned, []);
 });
 
-Deno.test("SegmentWriter abandons the segment and appends nothing if its store stays full", async () => {
+Deno.test("SegmentWriter abandons the segment and appends nothing if the log store stays backlogged", async () => {
   const { clock, store, writer, abandoned } = await openWriter([1, 2, 3]);
   Object.defineProperty(store, "backlogged", { value: true });
   store.drained = () => new Promise(() => {});
@@ -217,7 +218,7 @@ Deno.test("SegmentWriter abandons the segment and appends nothing if its store s
   assert.equal(writer.log.endPosition, 0);
 });
 
-Deno.test("SegmentWriter.isDiskUnresponsive is also true if others took the segment before this node gave it up", async () => {
+Deno.test("SegmentWriter.isDiskUnresponsive is also true if a failover preceded the abandonment", async () => {
   const { clock, writer } = await openWriter([1, 2, 3]);
   const append = writer.log.appendFor.bind(writer.log);
   let answer = () => {};
@@ -236,37 +237,37 @@ Deno.test("SegmentWriter.isDiskUnresponsive is also true if others took the segm
   assert.equal(writer.isDiskUnresponsive, false);
 });
 
-Deno.test("SegmentWriter waits no longer for its store when others have taken the segment", async () => {
+Deno.test("SegmentWriter stops waiting for the log store after a failover", async () => {
   const { clock, store, writer } = await openWriter([1, 2, 3]);
-  const { promise: drained, resolve: giveRoom } = Promise.withResolvers<void>();
+  const { promise: drained, resolve: freeSpace } = Promise.withResolvers<void>();
   Object.defineProperty(store, "backlogged", { value: true });
   store.drained = () => drained;
   const appended = assert.rejects(appendTo(writer, entry), SegmentClosedError);
   writer.abandon("it was fenced by a recovery");
-  await appended; // without any time
+  await appended; // without advancing the clock
   await clock.runFor(DISK_STALL_MS);
   assert.equal(writer.isDiskUnresponsive, true);
-  giveRoom();
+  freeSpace();
   await clock.runFor(1);
   assert.equal(writer.isDiskUnresponsive, false);
 });
 
-Deno.test("SegmentWriter takes nothing if another append that waited has filled the segment", async () => {
+Deno.test("SegmentWriter rejects an append if another waiting append has filled the segment", async () => {
   const { clock, store, writer } = await openWriter([1], 1);
   let isBacklogged = true;
-  let giveRoom!: () => void;
-  const drained = new Promise<void>((resolve) => giveRoom = resolve);
+  let freeSpace!: () => void;
+  const drained = new Promise<void>((resolve) => freeSpace = resolve);
   Object.defineProperty(store, "backlogged", { get: () => isBacklogged });
   store.drained = () => drained;
   const first = appendTo(writer, entry);
   const second = assert.rejects(appendTo(writer, entry), SegmentClosedError);
   isBacklogged = false;
-  giveRoom();
+  freeSpace();
   await clock.settle(Promise.all([first, second]));
   assert.equal(writer.log.endPosition, 1);
 });
 
-Deno.test("SegmentWriter takes cursor moves but no entries if too few nodes have room", async () => {
+Deno.test("SegmentWriter accepts cursor moves but no messages if too few nodes have free space", async () => {
   const { clock, writer, setFullEverywhere } = await openWriter([1, 2, 3]);
   setFullEverywhere(true);
   await assert.rejects(appendTo(writer, entry), DiskFullError);
@@ -280,7 +281,7 @@ Deno.test("SegmentWriter takes cursor moves but no entries if too few nodes have
   await clock.settle(taken);
 });
 
-Deno.test("SegmentWriter is full at its limit for text only after an append of values", async () => {
+Deno.test("SegmentWriter applies the text protocol's segment limit only after a PUT", async () => {
   const { clock, writer } = await openWriter([1], 100, { textEntries: 2 });
   for (let count = 0; count < 3; count++) await clock.settle(appendTo(writer, entry));
   assert.equal(writer.isFull, false);

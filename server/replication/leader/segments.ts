@@ -1,6 +1,6 @@
 /**
- * The segments that a node leads. This file follows metadata: it opens the segments that this node is to write, and
- * ends those that it no longer may write.
+ * The segments that a node leads. It opens the segments that metadata assigns to this node, and ends those that the
+ * node no longer leads.
  *
  * @module
  */
@@ -58,58 +58,58 @@ import { SegmentWarnings } from "./segment_warnings.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { StreamWindow } from "./stream_window.ts";
 
-/** How often open segments check the time limits of appends and free memory, while they have any, milliseconds. */
+/** Interval at which busy segments time out appends and free memory, in milliseconds. */
 const MAINTENANCE_MS = 250;
 
 /**
- * Segments whose replicas are told at a time how much is committed. A replica that doesn't know it asks the leader. While
- * thousands of partitions are written, these messages would cost as much as the records.
+ * Maximum number of segments that propagate their high watermark per interval. A follower without it queries the
+ * leader. With thousands of active partitions, unlimited updates would cost as much as the records.
  */
 const PROPAGATED_MAX = 64;
-/** Busy segments that are checked at a time. If there are more, each has its turn less often. */
+/** Maximum number of busy segments that are maintained per interval. Above that, they are served round-robin. */
 const MAINTAINED_MAX = 1024;
 /**
- * Estimate for opening a segment, in milliseconds. A node may get thousands at once. Other nodes would take it for dead
- * if it answered nothing until all are open.
+ * Estimated cost of opening a segment, in milliseconds. A node may be assigned thousands at once. If it opened them
+ * without yielding, its peers would declare it down.
  */
 const OPENING_MS = 1 / 16;
 /**
- * Segments that a check or a stopping node seals at a time. The others take appends meanwhile. A node that joins may make
- * thousands due, and Raft applies all seals of one commit in one turn.
+ * Maximum number of concurrent seals during a check or a shutdown. The other segments keep accepting appends. A joining
+ * node can trigger thousands of seals, and Raft applies all seals of one commit in one event loop turn.
  */
 const SEAL_BATCH_SIZE = 128;
-/** After this time the next segment is sealed, too, milliseconds. A segment may never get its majority. */
+/** Maximum wait for a seal before the next one starts, in milliseconds. A segment may never reach its write quorum. */
 const SEAL_WAIT_MS_MAX = 250;
 
-/** What the regular check asks about the partitions that this node leads. */
+/** Placement decisions that the periodic check needs for the partitions that this node leads. */
 export interface PlacementAdvice {
-  /** Whether the partition's next segment should be on other nodes than these, which hold the open one. */
+  /** Whether the next segment needs a different replica set from `replicas`, the set of the open segment. */
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean;
-  /** The node that should lead the partition instead of this one; `null`: none. */
+  /** The node that leadership should be transferred to, or `null`. */
   nextLeaderOf(partition: PartitionInfo): number | null;
 }
 
-/** One per node. Each segment that metadata assigns to this node epoch gets an {@link OpenSegment}. */
+/** Owns an {@link OpenSegment} for each segment that metadata assigns to this node epoch, and applies retention. */
 export class Segments {
   readonly replicas: Replicas;
   readonly #context: SegmentContext;
   readonly #fences: Fences;
-  /** Its subjects are partitions. */
+  /** Tracks failures per partition. */
   readonly #retentionJob: BackgroundJob;
   readonly #led: Map<string, OpenSegment> = new Map();
-  /** A writer whose segment has ended, though this node's disk hasn't answered it yet. Then the disk may hang. */
-  #unanswered: SegmentWriter | null = null;
-  /** Partitions whose open segment is being opened here. */
+  /** A writer whose segment has ended with local writes still pending, which indicates a stalled disk. */
+  #stalledWriter: SegmentWriter | null = null;
+  /** Partitions whose segment is being opened. */
   readonly #opening: Set<string> = new Set();
-  /** Those of them that wait for the scheduler. */
+  /** The subset of `#opening` that is waiting for the scheduler. */
   readonly #toOpen: string[] = [];
   /** Segments with appends or replicas that need maintenance. */
   readonly #busy: Set<OpenSegment> = new Set();
-  /** Segments whose replicas may not know yet how much is committed. */
+  /** Segments whose followers may not have the current high watermark. */
   readonly #toPropagate: Set<OpenSegment> = new Set();
   #timer: Timer | null = null;
   #isHandingOver = false;
-  /** The number of consecutive checks at which all entries of a segment were hidden. */
+  /** Number of consecutive checks at which all of a segment's messages were below the log start offset. */
   readonly #deletedChecks: WeakMap<OpenSegment, number> = new WeakMap();
   #isStopped = false;
   readonly metrics: Metrics = [
@@ -167,13 +167,13 @@ export class Segments {
     this.#retentionJob = parts.jobs.register({
       name: "retention",
       impact: "expired messages are not deleted",
-      advice: 'Watch the free space. See "Old messages" in OPERATIONS.md',
+      advice: "Watch the free space. See docs/operating/retention.md",
     });
     this.replicas = parts.replicas;
     this.#fences = parts.fences;
   }
 
-  /** Opens what metadata says now, and follows its changes from here on. */
+  /** Opens the segments that metadata currently assigns to this node. */
   start(): void {
     this.metadataChanged();
   }
@@ -182,7 +182,7 @@ export class Segments {
     this.#isStopped = true;
     this.#timer?.cancel();
     this.replicas.stop();
-    for (const segment of this.#led.values()) segment.end("this node stops");
+    for (const segment of this.#led.values()) segment.end("the node is shutting down");
     this.#led.clear();
     this.#context.warnings.flush();
   }
@@ -192,24 +192,22 @@ export class Segments {
     return this.#led.get(partition);
   }
 
-  /** All of them, by their partitions. */
+  /** All open segments that this node leads, by partition. */
   get allLeaderSegments(): ReadonlyMap<string, OpenSegment> {
     return this.#led;
   }
 
-  /** The memory of their producer tables. */
+  /** The memory budget for producer tables. */
   get producerBudget(): ProducerBudget {
     return this.#context.producerBudget;
   }
 
-  /** How many open segments this node leads. */
+  /** Number of open segments that this node leads. */
   get leaderSegmentCount(): number {
     return this.#led.size;
   }
 
-  /**
-   * How many records other replicas lack of the segments that this node leads: for each node, the most of any segment.
-   */
+  /** For each follower, its maximum lag in log records over the segments that this node leads. */
   get replicationLag(): Record<number, number> {
     const lag: Record<number, number> = {};
     for (const { replicas, writer } of this.#led.values()) {
@@ -220,53 +218,53 @@ export class Segments {
     return lag;
   }
 
-  /** Bytes of records in one answer to another replica. One append may be longer, and is never divided. */
+  /** Target size of the records in one response to another replica, in bytes. A larger append is sent unsplit. */
   get messageBytes(): number {
     return this.#context.limits.messageBytes ?? READ_BYTES_MAX;
   }
 
-  /** This node's replica of a segment, as the source of a `BoundedLog`. @throws {UnavailableError} if it holds none. */
+  /** Returns the log of the local replica of a segment. @throws {UnavailableError} if there is none. */
   mustHold(target: SegmentTarget): Log {
     const log = this.#context.store.get(logNameOf(target));
     if (log) return log;
-    throw new UnavailableError(`no replica of ${target.partition}/${target.segment} is held here`);
+    throw new UnavailableError(`no local replica of ${target.partition}/${target.segment}`);
   }
 
-  /** The number of entries that this node's replica has accepted, committed or not. */
+  /** Number of messages in the local replica, whether committed or not. */
   heldMessageCount(target: SegmentTarget): number {
     return this.#context.store.get(logNameOf(target))?.endOffset ?? 0;
   }
 
-  /** Opens the logs in the bucket. Absent on a node without one. */
+  /** Opens logs in the bucket. Absent on a node without a bucket. */
   get storedLogs(): StoredLogs | undefined {
     return this.#context.storedLogs;
   }
 
-  /** Reads the segment manifests in the bucket. Absent on a node without one. */
+  /** Reads segment manifests from the bucket. Absent on a node without a bucket. */
   get manifests(): Manifests | undefined {
     return this.#context.manifests;
   }
 
-  /** Reports what happens to a segment, for those who read its replica here. Absent without a listener. */
+  /** Returns the event emitter for local reads of a segment, or `undefined` if there is no listener. */
   emitterOf(target: SegmentTarget): SegmentEmitter {
     return emitterOf(this.#context.events, target);
   }
 
-  /** Checks all partitions, since anything may have changed. */
+  /** Reconciles all partitions with metadata. */
   metadataChanged(): void {
     const { partitions } = this.#context.metadata.state;
-    // ⛔ A snapshot doesn't list deleted partitions. So compare it with what this node leads.
+    // ⛔ A snapshot doesn't list deleted partitions, so also check the partitions that this node leads.
     for (const name of [...this.#led.keys()]) {
       if (!partitions.has(name)) this.partitionChanged(name, null);
     }
     for (const name of partitions.keys()) this.partitionChanged(name, null);
   }
 
-  /** Metadata of a segment changed. `null`: of any segment of the partition. */
+  /** Handles a metadata change of one segment, or of any segment of the partition if `segment` is `null`. */
   partitionChanged(name: string, segment: number | null): void {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (!partition) {
-      this.#led.get(name)?.end("its partition was deleted");
+      this.#led.get(name)?.end("the partition was deleted");
       this.#led.delete(name);
       return;
     }
@@ -274,12 +272,12 @@ export class Segments {
     const led = this.#led.get(name);
     if (led && (led.number !== open.number || !this.#isOwnedLocally(open))) {
       this.#led.delete(name);
-      if (led.number === open.number || !led.isSealedHere) this.#noteTaken(name, led);
-      led.end("its seal was begun elsewhere");
-      if (led.writer.isDiskLagging && !this.#unanswered?.isDiskLagging) {
-        this.#unanswered = led.writer;
+      if (led.number === open.number || !led.isSealingLocally) this.#logLeadershipLost(name, led);
+      led.end("another node started to seal it");
+      if (led.writer.isDiskLagging && !this.#stalledWriter?.isDiskLagging) {
+        this.#stalledWriter = led.writer;
       }
-      // The writer may have appended after this node learned of the seal.
+      // The writer may have appended after the seal was applied locally.
       this.replicas.recheck(partition, led.number);
     }
     this.replicas.partitionChanged(partition, segment);
@@ -292,7 +290,7 @@ export class Segments {
   #openInTurn(name: string): void {
     this.#toOpen.push(name);
     const open = () => {
-      // The newest first: the rollover of a busy partition must not wait for thousands of new ones.
+      // Newest first: the rollover of a busy partition must not wait for thousands of new partitions.
       const name = this.#toOpen.pop()!;
       const partition = this.#context.metadata.state.partitions.get(name);
       if (partition && !this.#isStopped && this.#isOwnedLocally(openSegmentOf(partition))) {
@@ -305,12 +303,11 @@ export class Segments {
   }
 
   /**
-   * Called regularly. Tries again what failed: opening a segment, beginning a seal. Rolls over a segment that is on the
-   * wrong nodes, and one that must end before it can be deleted. Others have their turn meanwhile, so partitions may
-   * come and go.
+   * The periodic check. Retries failed opens and seals. Rolls over segments that are misplaced, or that must be sealed
+   * before they can be deleted. It yields to the event loop, so partitions may be created or deleted meanwhile.
    *
-   * Returns how many partitions it gives away only because another node should lead them. Those that this node got last
-   * come first. So while busy topics change their leaders, the others stay where they are.
+   * Returns the number of rollovers that only transfer leadership. The most recently acquired partitions are
+   * transferred first, so idle partitions keep their leader while busy ones move.
    */
   async check(advice: PlacementAdvice): Promise<number> {
     const { clock, metadata } = this.#context;
@@ -322,22 +319,24 @@ export class Segments {
       return partition !== undefined && this.#isOwnedLocally(openSegmentOf(partition));
     });
     const dateMs = earliestWallMs(clock);
-    const isCrowded = estimatedSnapshotBytes(metadata.state) >= METADATA_SOFT_LIMIT_BYTES;
+    const isMetadataLarge = estimatedSnapshotBytes(metadata.state) >= METADATA_SOFT_LIMIT_BYTES;
     const seals: Promise<void>[] = [];
-    let given = 0;
+    let transferred = 0;
     await clock.turns.forEach([...this.#led.keys()].reverse(), (name) => {
       const segment = this.#led.get(name);
       if (segment === undefined) return;
-      const wasSealed = segment.isSealedHere;
-      if (this.#checkLeaderSegments(name, segment, { dateMs, advice, isCrowded })) given++;
-      if (!wasSealed && segment.isSealedHere) seals.push(segment.seal());
+      const wasSealed = segment.isSealingLocally;
+      if (this.#checkLeaderSegments(name, segment, { dateMs, advice, isMetadataLarge })) {
+        transferred++;
+      }
+      if (!wasSealed && segment.isSealingLocally) seals.push(segment.seal());
       if (seals.length < SEAL_BATCH_SIZE) return;
       return withLimit(clock, SEAL_WAIT_MS_MAX, Promise.all(seals.splice(0))).then(() => {});
     });
-    return given;
+    return transferred;
   }
 
-  /** Opens the partition's segment if that has failed before. Changes of metadata do the rest at once. */
+  /** Retries opening the partition's segment. Metadata changes handle all other cases immediately. */
   #checkLeader(name: string): void {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (partition === undefined || this.#isStopped) return;
@@ -346,42 +345,46 @@ export class Segments {
     if (isLedLocally !== this.#isOwnedLocally(open)) this.partitionChanged(name, null);
   }
 
-  /** Returns whether it gives the partition away only because another node should lead it. */
+  /** Checks one segment. Returns whether it started a rollover only to transfer leadership. */
   #checkLeaderSegments(
     name: string,
     segment: OpenSegment,
-    { dateMs, advice, isCrowded }: { dateMs: number; advice: PlacementAdvice; isCrowded: boolean },
+    { dateMs, advice, isMetadataLarge }: {
+      dateMs: number;
+      advice: PlacementAdvice;
+      isMetadataLarge: boolean;
+    },
   ): boolean {
     segment.check();
     const partition = this.#context.metadata.state.partitions.get(name)!;
-    // Call this each time, not only if the rest holds: it notes when the first entry came.
+    // Always call `isOlderThan`: it records when the first message arrived.
     const retention = retentionOf(partition.topic);
     const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs) &&
       isSealedByAge(retention, openPartOf(segment));
-    const isLong = isSealedBySize(partition, openPartOf(segment));
+    const isOversize = isSealedBySize(partition, openPartOf(segment));
     const hasBucket = this.#context.storedLogs !== undefined;
     const ageMsMax = Math.min(
-      openAgeMsMax(partition.topic, { hasBucket, isCrowded }),
-      hasBucket ? localSealAgeMs(partition, { ...openPartOf(segment), isCrowded }) : Infinity,
+      openAgeMsMax(partition.topic, { hasBucket, isMetadataLarge }),
+      hasBucket ? localSealAgeMs(partition, { ...openPartOf(segment), isMetadataLarge }) : Infinity,
     );
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
       isSealedForState(segment.writer.committed);
-    const isHidden = this.#hasStayedBelowLogStart(partition, segment);
-    // Advice is rationed, so a segment that is being sealed doesn't ask for it.
+    const isDeleted = this.#hasStayedBelowLogStart(partition, segment);
+    // Placement advice is rate-limited, so don't request it for a segment that is being sealed.
     const isMisplaced = () =>
-      !segment.isSealedHere && advice.isMisplaced(partition, segment.replicas);
-    if (isOld || isLong || isDue || isHidden || isMisplaced()) segment.seal();
-    // Ask this also for a segment that is being sealed: metadata still counts it as led here.
+      !segment.isSealingLocally && advice.isMisplaced(partition, segment.replicas);
+    if (isOld || isOversize || isDue || isDeleted || isMisplaced()) segment.seal();
+    // Call this even for a segment that is being sealed: metadata still counts this node as its leader.
     const nextLeader = advice.nextLeaderOf(partition);
-    const isGiven = nextLeader !== null && !segment.isSealedHere;
-    if (isGiven) segment.seal(nextLeader);
+    const isTransferred = nextLeader !== null && !segment.isSealingLocally;
+    if (isTransferred) segment.seal(nextLeader);
     const wallMs = retention.ms === null ? 0 : dateMs;
     const first = firstRetained(partition, { ...openPartOf(segment), wallMs });
     if (first <= partition.segments[0]!.number) this.#retentionJob.forget(name);
     else this.#retentionJob.run(() => this.#trim(partition, segment, first), name);
     const unpinning = unpinningOf(partition, { ...openPartOf(segment), wallMs: dateMs });
-    if (unpinning !== null && !segment.isSealedHere) this.#unpin(name, segment, unpinning);
-    return isGiven;
+    if (unpinning !== null && !segment.isSealingLocally) this.#unpin(name, segment, unpinning);
+    return isTransferred;
   }
 
   /** Counts one check. See {@link DELETED_CHECKS_MIN}. */
@@ -395,32 +398,34 @@ export class Segments {
     return checks >= DELETED_CHECKS_MIN;
   }
 
-  /** Copies the producers and the queues into the open segment, so that the sealed ones with them can be offloaded. */
+  /** Copies producer and queue state to the open segment, so that the sealed segments with it can be offloaded. */
   async #unpin(partition: string, segment: OpenSegment, unpinning: Unpinning): Promise<void> {
     try {
       if (unpinning.hasProducers) await segment.batches.carryOver({ evenIfEmpty: true });
       if (unpinning.hasQueues) await segment.queues.carryOver({ evenIfEmpty: true });
       if (unpinning.mustSeal) await segment.seal();
     } catch (error) {
-      if (segment.hasEnded || segment.isSealedHere) return;
+      if (segment.hasEnded || segment.isSealingLocally) return;
       this.#context.warnings.add("notUnpinned", { partition, segment: segment.number }, {
         reason: (error as Error).message,
       });
     }
   }
 
-  /** Trims the segments that the partition need not keep any longer, those before `firstSegment`. */
+  /** Deletes the segments before `firstSegment`, which retention has expired. */
   async #trim(
     partition: PartitionInfo,
     segment: OpenSegment,
     firstSegment: number,
   ): Promise<void> {
     const { metadata } = this.#context;
-    // Otherwise a batch that is sent again just now would be stored twice.
+    // Preserve the producer state. Otherwise a concurrent retry would be stored as a duplicate.
     const known = partition.producersSegment ?? Infinity;
-    if (known < firstSegment && !await this.#mayForget(partition, segment)) firstSegment = known;
+    if (known < firstSegment && !await this.#mayDeleteProducerState(partition, segment)) {
+      firstSegment = known;
+    }
     if (firstSegment <= partition.segments[0]!.number) return;
-    // ⛔ Otherwise the next leader would give out all messages again.
+    // ⛔ Preserve the queue state. Otherwise the next leader would redeliver all messages.
     if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
     const trim = {
       kind: "trimPartition" as const,
@@ -432,49 +437,51 @@ export class Segments {
   }
 
   /**
-   * Writes the producers that a sealed segment knows into the open one. If the disk has no room for that, deleting the
-   * segment may be what makes room. All these producers have been silent since it was sealed, so it can go after an hour.
+   * Copies producer state to the open segment, and returns whether the sealed segment with it can be deleted. On a full
+   * disk, that deletion may be the only way to free space. It is then allowed one hour after the seal, since all of the
+   * segment's producers have been idle for that long.
    */
-  async #mayForget(partition: PartitionInfo, segment: OpenSegment): Promise<boolean> {
+  async #mayDeleteProducerState(partition: PartitionInfo, segment: OpenSegment): Promise<boolean> {
     const { clock } = this.#context;
     try {
       await segment.batches.carryOver();
       return true;
     } catch (error) {
-      // ⛔ An open transaction is never forgotten.
+      // ⛔ Never drop the state of an open transaction.
       if (!(error instanceof DiskFullError) || partition.firstUnstableOffset !== null) throw error;
       const { sealedMs } = segmentOf(partition, partition.producersSegment!)!;
       return sealedMs > 0 && earliestWallMs(clock) - sealedMs >= PRODUCER_IDLE_MS_MIN;
     }
   }
 
-  /** This node has fenced the segment. Its writer, if it is here, acknowledges nothing more. */
+  /** Called when the local replica is fenced. Stops the segment's writer if this node is the leader. */
   fenced(partition: string, segment: number): void {
     const led = this.#led.get(partition);
     if (led?.number !== segment) return;
-    this.#noteTaken(partition, led);
+    this.#logLeadershipLost(partition, led);
     led.end("it was fenced by a recovery");
   }
 
-  /** A recovery takes the segment from this node. If the node has given it up before, the log says why. */
-  #noteTaken(partition: string, { number: segment, writer }: OpenSegment): void {
-    if (!writer.isAbandoned) this.#context.warnings.add("taken", { partition, segment }, {});
+  /** Logs that a recovery has taken over the segment. If the writer abandoned it earlier, that is already logged. */
+  #logLeadershipLost(partition: string, { number: segment, writer }: OpenSegment): void {
+    if (writer.isAbandoned) return;
+    this.#context.warnings.add("leadershipLost", { partition, segment }, {});
   }
 
   /**
-   * Seals all segments that this node leads, so that other nodes lead the next ones. From here on it also seals each
-   * segment that it is still given: another node may roll a partition over to this one before it knows that this one
-   * stops. Without that, the partition would take no appends until a failover.
+   * Controlled shutdown: seals all segments that this node leads, so that other nodes lead their successors. Segments
+   * that are assigned later are also sealed, because another node may choose this one before it learns of the shutdown.
+   * Otherwise such a partition would accept no appends until a failover.
    *
-   * @param options `isLast`: the node stops after this, whatever is left. From here on all its segments refuse appends.
-   * So other nodes know for certain that nothing was done, and ask the next leader.
+   * @param options `isLast`: the node stops after this call, even if seals are pending. All segments then reject
+   * appends immediately, so that other nodes get a definite failure and retry on the next leader.
    */
   async handOver({ isLast = false }: { isLast?: boolean } = {}): Promise<void> {
     this.#isHandingOver = true;
     if (isLast) { for (const { writer } of this.#led.values()) writer.close().catch(() => {}); }
     const { clock, metadata } = this.#context;
     const seals: Promise<void>[] = [];
-    // The cluster's own topics come first: their leader coordinates groups and transactions.
+    // Seal internal topics first: their leader coordinates groups and transactions.
     for (const [name, segment] of this.#led) {
       if (isInternal(name) && this.#hasSuccessor(metadata.state.partitions.get(name)!)) {
         segment.seal();
@@ -494,14 +501,14 @@ export class Segments {
   }
 
   /**
-   * Whether another node would lead the next segment. If all nodes stop at the same time, the last one would otherwise
-   * hand each segment to itself, again and again, until it has stopped.
+   * Whether another node would lead the next segment. Without this check, the last node in a cluster-wide shutdown
+   * would repeatedly transfer each partition to itself.
    */
   #hasSuccessor(partition: PartitionInfo): boolean {
     return this.#context.placeNext(partition).leader !== this.#context.nodeId;
   }
 
-  /** ⛔ Only the node epoch that metadata names may write, and not after the seal has begun. */
+  /** ⛔ Only the node epoch that metadata names may write, and only until the seal starts. */
   #isOwnedLocally(open: SegmentInfo): boolean {
     const { nodeId, nodeEpoch } = this.#context;
     return open.leader === nodeId && open.leaderNodeEpoch === nodeEpoch && !open.isSealing;
@@ -513,8 +520,7 @@ export class Segments {
     const target = { partition: partition.name, segment: info.number };
     try {
       if (this.#fences.has(target) || !this.#mayWrite(target)) return;
-      // This node's disk still doesn't answer. Let others take the segment at once, before its clients have to wait
-      // for that too.
+      // The local disk is still stalled. Fail over immediately, before clients block on it.
       if (info.replicas.length > 1 && this.#isDiskUnresponsive()) {
         requestRecovery(this.#context, target);
         return;
@@ -534,15 +540,15 @@ export class Segments {
       if (this.#isHandingOver && this.#hasSuccessor(partition)) segment.seal();
     } catch (error) {
       rolloverJob.failed(error, partition.name);
-      logger.log("error", "can't open a segment that this node leads", {
+      logger.log("error", "failed to open a segment as leader", {
         ...target,
         reason: (error as Error).message,
       });
     } finally {
       this.#opening.delete(partition.name);
     }
-    // While the segment was opened, it may have been fenced, or metadata may have changed. A snapshot replaces the
-    // partition's object.
+    // During the open, the segment may have been fenced, or metadata may have changed. A snapshot replaces the
+    // `PartitionInfo` object.
     if (this.#fences.has(target)) this.fenced(partition.name, info.number);
     const now = this.#context.metadata.state.partitions.get(partition.name);
     if (!now || openSegmentOf(now) !== info || !this.#isOwnedLocally(info)) {
@@ -550,18 +556,18 @@ export class Segments {
     }
   }
 
-  /** Whether this node's disk still doesn't answer a writer whose segment others have taken. */
+  /** Whether the local disk is still stalled on the writes of a segment that has failed over. */
   #isDiskUnresponsive(): boolean {
-    if (!this.#unanswered?.isDiskLagging) this.#unanswered = null;
-    return this.#unanswered?.isDiskUnresponsive ?? false;
+    if (!this.#stalledWriter?.isDiskLagging) this.#stalledWriter = null;
+    return this.#stalledWriter?.isDiskUnresponsive ?? false;
   }
 
   /**
-   * ⛔ An uncertain replica accepts no append, not even from its own writer. A node that doesn't know yet whether it is
-   * certain waits until it does.
+   * ⛔ An uncertain replica accepts no appends, even from the local writer. A node that hasn't determined its uncertain
+   * segments yet waits until it has.
    *
-   * Metadata assigns an uncertain segment to this node only if the node is its only replica. Then a recovery seals it,
-   * so that the seal says that entries may be lost. A writer that resumed would hide that.
+   * Metadata assigns an uncertain segment to this node only if it is the sole replica. A recovery then seals the
+   * segment and records possible data loss. A writer that resumed would hide that loss.
    */
   #mayWrite(target: SegmentTarget): boolean {
     const certainty = this.replicas.certaintyOf(target);
@@ -569,7 +575,7 @@ export class Segments {
     return certainty === "certain";
   }
 
-  /** Reports nothing if metadata or a fence has ended the segment meanwhile. */
+  /** Emits no event if a metadata change or a fence has ended the segment meanwhile. */
   #emitOpened(target: SegmentTarget, segment: OpenSegment): void {
     const { events, metadata } = this.#context;
     const partition = metadata.state.partitions.get(target.partition);
@@ -581,7 +587,7 @@ export class Segments {
     emitterOf(events, target)?.({ kind: "openWriter", length });
   }
 
-  /** Runs from the first append into an idle segment until all segments are idle again. Only busy ones are checked. */
+  /** Schedules maintenance of the busy segments. The timer runs from the first append until all segments are idle. */
   #armMaintenance(): void {
     if (this.#timer !== null || this.#isStopped) return;
     this.#timer = this.#context.clock.after(MAINTENANCE_MS, () => {
@@ -595,7 +601,7 @@ export class Segments {
         if (!segment.isCommitPropagated) this.#toPropagate.add(segment);
       }
       this.#propagateCommits();
-      // Those that are still busy go to the end, behind the others.
+      // Move the segments that are still busy to the end of the queue.
       if (checked.length < this.#busy.size) {
         for (const segment of checked) if (this.#busy.delete(segment)) this.#busy.add(segment);
       }
@@ -603,21 +609,21 @@ export class Segments {
     });
   }
 
-  /** Those that have waited for longest come first. */
+  /** Propagates high watermarks, longest-waiting segments first. */
   #propagateCommits(): void {
-    let informed = 0;
+    let propagated = 0;
     for (const segment of this.#toPropagate) {
-      if (informed === PROPAGATED_MAX) return;
+      if (propagated === PROPAGATED_MAX) return;
       this.#toPropagate.delete(segment);
-      // Newer records may have told them meanwhile.
+      // A later append may have carried the high watermark already.
       if (segment.hasEnded || segment.isCommitPropagated) continue;
-      segment.inform();
-      informed++;
+      segment.propagateCommit();
+      propagated++;
     }
   }
 }
 
-/** ⛔ Only committed entries count: older ones must not be deleted for the sake of entries that may still be lost. */
+/** ⛔ Counts only committed messages: retention must not delete older messages because of ones that may be lost. */
 export function openPartOf({ writer }: OpenSegment): OpenPart {
   const { offset: count, position: length } = writer.committed;
   const bytes = writer.committed.bytes - writer.control.extraBytes;

@@ -19,7 +19,7 @@ import {
 } from "../../metadata/mod.ts";
 import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
-import { ANSWERED } from "./leadership_check.ts";
+import { CONFIRMED } from "./leadership_check.ts";
 import type { Leases } from "./leases.ts";
 import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import { Segments } from "./segments.ts";
@@ -28,7 +28,7 @@ import { ProducerBudget } from "./producer_budget.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
 
 const DELETE: Command = { kind: "deleteTopic", topic: "t", topicEpoch: 1 };
-const NEVER = () => Promise.reject(new Error("no node answers"));
+const NEVER = () => Promise.reject(new Error("no node responses"));
 
 const NO_LINK: ReplicaLink = {
   connected: NEVER,
@@ -44,11 +44,11 @@ class Lone {
   readonly machine = new MetadataMachine();
   readonly jobs = silentJobs(this.clock);
   segments!: Segments;
-  /** The leader of next segments. */
+  /** The leader for new segments. */
   nextLeader = 1;
-  /** What was logged about segments, without its fields. */
+  /** The log messages about segments, without their fields. */
   readonly log: string[] = [];
-  /** Partitions whose seals get no answer. */
+  /** Partitions whose seal proposals never complete. */
   isStuck: (partition: string) => boolean = () => false;
   refusesTrims = false;
   #index = 0;
@@ -62,11 +62,11 @@ class Lone {
     const disk = new SimDrive({ clock, random }).mount();
     const store = await clock.settle(openLogStore({ disk, clock, random }));
     const fences = await clock.settle(Fences.open(store));
-    const room = {
+    const diskSpace = {
       isFull: false,
       mayFit: () => true,
-      taken: () => {},
-      refused: async () => {},
+      committed: () => {},
+      rejectedLocally: async () => {},
       rejectedByReplicas: () => {},
     };
     const replicas = new Replicas({
@@ -80,7 +80,7 @@ class Lone {
       others: { copy: NEVER, digest: NEVER },
       crc32c: crc32cByTables,
       onFenced: () => {},
-      room,
+      diskSpace,
       clock,
       logger: silentLogger,
     });
@@ -93,7 +93,7 @@ class Lone {
           return new Promise<void>(() => {});
         }
         if (command.kind === "trimPartition" && lone.refusesTrims) {
-          return Promise.reject(new Error("refused"));
+          return Promise.reject(new Error("rejected"));
         }
         lone.apply(command);
         lone.segments.metadataChanged();
@@ -106,14 +106,14 @@ class Lone {
       nodeEpoch: "epoch",
       store,
       leases: { isValid: true } as Leases,
-      leadershipChecks: { ask: () => ANSWERED },
+      leadershipChecks: { request: () => CONFIRMED },
       metadata,
       clock,
       crc32c: crc32cByTables,
       logger: { ...silentLogger, log: (_level, line) => void lone.log.push(line) },
       meter: new AppendMeter(),
       producerBudget: new ProducerBudget(clock, Infinity),
-      room,
+      diskSpace,
       limits: { entries: 1000, bytes: 1_000_000 },
       link,
       placeNext: (_, wanted) => {
@@ -152,7 +152,7 @@ class Lone {
 const entry = storedValues([new Uint8Array(10)]);
 const STORED_BYTES = payloadBytesOf(storedValues([new Uint8Array(10)]))!;
 
-Deno.test("Segments.metadataChanged() ends the segment of a partition that a snapshot lacks", async () => {
+Deno.test("Segments.metadataChanged() ends the segment of a partition that is missing from a snapshot", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
   const { writer } = segments.led("t")!;
@@ -163,7 +163,7 @@ Deno.test("Segments.metadataChanged() ends the segment of a partition that a sna
   segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
 });
 
-Deno.test("Segments.metadataChanged() leads the new partition of a name if a snapshot skipped the deletion", async () => {
+Deno.test("Segments.metadataChanged() leads a recreated partition if a snapshot skipped the deletion", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
   const { writer } = segments.led("t")!;
@@ -174,7 +174,7 @@ Deno.test("Segments.metadataChanged() leads the new partition of a name if a sna
   await clock.settle(appendTo(segments.led("t")!.writer, entry));
 });
 
-Deno.test("Segments closes a segment at the size that its topic has asked for", async () => {
+Deno.test("Segments closes a segment at the topic's configured size", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
   const settings = { "segment.bytes": `${2 * STORED_BYTES - 1}` };
@@ -184,7 +184,7 @@ Deno.test("Segments closes a segment at the size that its topic has asked for", 
   await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
 });
 
-Deno.test("Segments.check() ends a segment that is longer than its topic wants by now", async () => {
+Deno.test("Segments.check() seals a segment that exceeds the topic's lowered segment size", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
   for (let i = 0; i < 2; i++) await clock.settle(appendTo(segments.led("t")!.writer, entry));
@@ -206,7 +206,7 @@ Deno.test("Segments.check() ends a segment that is longer than its topic wants b
   assert.equal(await numberWith(2 * STORED_BYTES), 2);
 });
 
-Deno.test("Segments know a repeated batch after a client has trimmed the segment that has it", async () => {
+Deno.test("Segments detects a duplicate after a client has trimmed the original's segment", async () => {
   const lone = await Lone.start();
   const { clock, machine, segments } = lone;
   const append = (producerId: bigint) => {
@@ -227,7 +227,7 @@ Deno.test("Segments know a repeated batch after a client has trimmed the segment
   assert.deepEqual(await append(8n), [1]);
 });
 
-Deno.test("Segments tells each replica once how much is committed, also after thousands of appends at once", async () => {
+Deno.test("Segments propagates the high watermark once per follower, even after thousands of concurrent appends", async () => {
   const told: Map<string, number[]> = new Map();
   const lone = await Lone.start({
     ...NO_LINK,
@@ -252,7 +252,7 @@ Deno.test("Segments tells each replica once how much is committed, also after th
   assert.deepEqual(names.filter((name) => told.get(name)?.join() !== "0,1"), []);
 });
 
-/** A node that leads many partitions, and should give them to node 2. */
+/** A node that leads many partitions, and should transfer them to node 2. */
 async function startLeaving(): Promise<Lone> {
   const lone = await Lone.start();
   lone.apply(registration(2, { nodeEpoch: "other" }));
@@ -266,22 +266,22 @@ async function startLeaving(): Promise<Lone> {
 
 const MANY = 1000;
 
-Deno.test("Segments logs that others take over what this node led, and nothing if it gave it away", async () => {
+Deno.test("Segments logs a loss of leadership, but not a planned transfer", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
   const take = (partition: string) => {
     lone.apply({ kind: "beginSeal", partition, segment: 1 });
     segments.partitionChanged(partition, 1);
   };
-  const isTaken = /this node was not heard for too long/;
+  const isTaken = /lost leadership of/;
   segments.fenced("many-1", 1);
   take("many-1");
   take("many-2");
-  segments.led("many-3")!.writer.abandon("this node's disk doesn't answer");
+  segments.led("many-3")!.writer.abandon("this node's disk doesn't response");
   take("many-3");
   await clock.runFor(1000);
   assert.deepEqual(lone.log.filter((line) => isTaken.test(line)).length, 2, lone.log.join("\n"));
-  assert.equal(lone.log.filter((line) => /stops writing a segment/.test(line)).length, 1);
+  assert.equal(lone.log.filter((line) => /abandoned an open segment/.test(line)).length, 1);
 
   lone.log.length = 0;
   for (let i = 4; i < MANY / 2; i++) take(`many-${i}`);
@@ -294,7 +294,7 @@ Deno.test("Segments logs that others take over what this node led, and nothing i
   assert.deepEqual([segments.leaderSegmentCount, lone.log], [0, []]);
 });
 
-Deno.test("Segments.handOver() seals some at a time, and those that get stuck don't keep the others", async () => {
+Deno.test("Segments.handOver() seals in batches, and stuck seals don't block the others", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
   lone.isStuck = (partition) => partition.endsWith("7");
@@ -303,14 +303,14 @@ Deno.test("Segments.handOver() seals some at a time, and those that get stuck do
   assert.equal(
     segments.led("many-500")!.writer.mustWait(),
     null,
-    "it takes appends until its turn",
+    "it accepts appends until its seal starts",
   );
   await clock.runFor(1000);
   assert.equal(segments.leaderSegmentCount, MANY / 10);
   assert.equal(isDone, false);
 });
 
-Deno.test("Segments.handOver() for the last time closes what can't be sealed any more", async () => {
+Deno.test("The final Segments.handOver() closes the segments that can no longer be sealed", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
   lone.isStuck = () => true;
@@ -322,7 +322,7 @@ Deno.test("Segments.handOver() for the last time closes what can't be sealed any
   assert.throws(() => writer.mustWait(), /is closed/);
 });
 
-Deno.test("Segments.handOver() seals nothing if all other nodes stop, too", async () => {
+Deno.test("Segments.handOver() seals nothing if all other nodes are also stopping", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
   lone.nextLeader = 1;
@@ -330,7 +330,7 @@ Deno.test("Segments.handOver() seals nothing if all other nodes stop, too", asyn
   assert.equal(segments.led("many-0")?.number, 1);
 });
 
-Deno.test("Segments.check() gives partitions to the nodes that should lead them, the newest ones first", async () => {
+Deno.test("Segments.check() transfers partitions to their preferred leaders, newest first", async () => {
   const lone = await startLeaving();
   const { clock, machine, segments } = lone;
   lone.nextLeader = 1;
@@ -353,30 +353,30 @@ Deno.test("Segments.check() gives partitions to the nodes that should lead them,
     segments.at(-1)!.leader
   );
   assert.equal(leaders.filter((leader) => leader === 2).length, MANY / 100);
-  // It asks for the one that is being sealed, too, but doesn't count it twice.
+  // It also requests advice for the segment that is being sealed, but doesn't count it twice.
   asked.length = 0;
   assert.equal(await check(), 0);
   assert.ok(asked.includes("last-99"));
 });
 
-Deno.test("Segments.check() seals some at a time, and those that get stuck don't keep the others", async () => {
+Deno.test("Segments.check() seals in batches, and stuck seals don't block the others", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
   lone.isStuck = () => true;
   const checked = segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
   const sealing = () =>
-    [...segments.allLeaderSegments.values()].filter((each) => each.isSealedHere).length;
+    [...segments.allLeaderSegments.values()].filter((each) => each.isSealingLocally).length;
   await clock.runFor(100);
   assert.equal(sealing(), 128);
   await clock.settle(checked);
   assert.equal(sealing(), segments.leaderSegmentCount);
 });
 
-Deno.test("Segments.check() looks at some segments in each turn, while partitions come and go", async () => {
+Deno.test("Segments.check() yields to the event loop, and tolerates concurrent partition changes", async () => {
   const lone = await startLeaving();
   const { clock, segments } = lone;
   const looks: string[] = [];
-  // The scheduler counts time, so each look takes 20 microseconds.
+  // The scheduler measures time, so make each segment's check take 20 microseconds.
   const nowMs = clock.nowMs.bind(clock);
   clock.nowMs = () => nowMs() + looks.length * 0.02;
   const checked = segments.check({
@@ -424,7 +424,7 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
   }
   lone.refusesTrims = true;
   await checkFor(3);
-  assert.deepEqual(problems(), ["retention failing: t: refused"]);
+  assert.deepEqual(problems(), ["retention failing: t: rejected"]);
   lone.refusesTrims = false;
   lone.isStuck = () => true;
   segments.led("t")!.seal();

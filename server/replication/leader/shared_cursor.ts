@@ -1,9 +1,9 @@
 /**
  * The cursor that all plain `GET`s of a partition share, on the leader of the partition's open segment.
  *
- * A `GET` is answered when the cursor's move past its entries is committed. All `GET`s that wait are served by one
- * read and one control record with the move. ⛔ The move is appended only after its entries were read. Otherwise a
- * failing read after a durable move would skip entries forever.
+ * A `GET` completes when the cursor move past its messages is committed. All waiting `GET`s share one read and one
+ * control record. ⛔ The move is appended only after its messages are read. Otherwise a read that fails after a durable
+ * move would skip messages permanently.
  *
  * @module
  */
@@ -19,9 +19,9 @@ import {
   READ_BYTES_MAX,
 } from "../../common/mod.ts";
 
-/** What one consumer gets: at most as many entries as it asked for. */
+/** The messages for one consumer, up to its requested count. */
 export interface ConsumedEntries extends Entries {
-  /** There are fewer than asked for because no more are committed, and not because the answer is full. */
+  /** Whether the result is short because no more messages are committed, rather than because of a size limit. */
   readonly isExhausted: boolean;
 }
 
@@ -32,7 +32,7 @@ interface WaitingConsumer {
   reject: (error: unknown) => void;
 }
 
-/** A consumer with its entries, which waits for the cursor's move. */
+/** A consumer and its messages, waiting for the cursor move to commit. */
 interface ServedConsumer {
   consumer: WaitingConsumer;
   entries: ConsumedEntries;
@@ -40,17 +40,17 @@ interface ServedConsumer {
 
 const NOTHING: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
 
-/** One per open segment that this node leads. */
+/** Owns the shared cursor of one open segment, and serves its `GET` requests. Created by `OpenSegment`. */
 export class SharedCursor {
   readonly #writer: SegmentWriter;
   readonly #source: MessageSource;
   readonly #baseOffset: number;
   readonly #emit: SegmentEmitter;
   readonly #firstOffset: () => number;
-  /** Offset of the next entry to hand out. It is ahead of `#committed` by the move in flight. */
+  /** Offset of the next message to deliver. It is ahead of `#committed` by the move in flight. */
   #next: number;
   #committed: number;
-  /** Where the last move in the log ends, even if it isn't known whether that move is committed. */
+  /** The target offset of the last move in the log, whether committed or not. */
   #recorded: number;
   #waiting: WaitingConsumer[] = [];
   #isServing = false;
@@ -61,12 +61,12 @@ export class SharedCursor {
   constructor(parts: {
     writer: SegmentWriter;
     source: MessageSource;
-    /** Offset of the segment's first entry in the partition. */
+    /** Offset of the segment's first message in the partition. */
     baseOffset: number;
-    /** Where the cursor stood when the segment was opened here. */
+    /** Offset of the cursor when the segment was opened. */
     position: number;
     emit?: SegmentEmitter;
-    /** Offset of the first entry of the partition that was not trimmed. */
+    /** Returns the partition's log start offset. */
     firstOffset: () => number;
   }) {
     this.#writer = parts.writer;
@@ -77,42 +77,42 @@ export class SharedCursor {
     this.#next = this.#committed = this.#recorded = parts.position;
   }
 
-  /** Whether it has handed out all that it can. */
+  /** Whether the cursor has reached the last stable offset. */
   get isAtEnd(): boolean {
     return this.#next >= this.#lastStableOffset;
   }
 
-  /** Where the last move ends that is known to be committed. */
+  /** The target offset of the last move that is known to be committed. */
   get committed(): number {
     return this.#committed;
   }
 
   /**
-   * Where the cursor of the next segment begins. Valid once the writer is closed and `settled` has resolved. ⛔ This is
-   * the last move in the log, which a recovery would take too. It is committed once the writer is drained, even if its
-   * consumers were told that the outcome is unknown.
+   * The initial cursor of the next segment. Valid once the writer is closed and `settled` has resolved. ⛔ It is the
+   * last move in the log, which a recovery would also use. That move is committed once the writer is drained, even if
+   * its consumers got an unknown outcome.
    */
   get carriedOver(): number {
     return this.#recorded;
   }
 
   /**
-   * Resolves when the move in flight, if any, has had its effect here. ⛔ A seal waits for it. The writer is drained in
-   * the same turn of the event loop in which the last move is committed, before `carriedOver` knows it. Without the
-   * wait, the next segment's cursor would hand out the same entries again.
+   * Resolves when the move in flight, if any, has been applied. ⛔ A seal must await this. The writer drains in the
+   * event loop turn that commits the last move, before `carriedOver` is updated. Without the wait, the next segment
+   * would deliver the same messages again.
    */
   async settled(): Promise<void> {
     await this.#moving;
   }
 
   /**
-   * Takes up to `count` entries for one consumer.
+   * Consumes up to `count` messages for one consumer.
    *
-   * @param bytesMax The longest answer that can be sent to the consumer, at least {@link READ_BYTES_MAX}.
-   * @throws {TooLargeError} The next message is longer. Nothing was taken.
-   * @throws {SegmentClosedError | NotLeaderError} Nothing was taken. Ask the next leader.
-   * @throws {OutcomeUnknownError} Nobody knows whether the cursor has moved.
-   * @throws errors of the storage and the source. Nothing was taken.
+   * @param bytesMax The maximum response size for the consumer, at least {@link READ_BYTES_MAX}.
+   * @throws {TooLargeError} The next message exceeds `bytesMax`. Nothing was consumed.
+   * @throws {SegmentClosedError | NotLeaderError} Nothing was consumed. Retry on the next leader.
+   * @throws {OutcomeUnknownError} The cursor may or may not have moved.
+   * @throws errors of the log store and the source. Nothing was consumed.
    */
   consume(count: number, bytesMax = Infinity): Promise<ConsumedEntries> {
     return new Promise((resolve, reject) => {
@@ -131,8 +131,8 @@ export class SharedCursor {
   }
 
   /**
-   * One read for all waiting consumers, then one move for all of them. The read overlaps with the move before it. Only
-   * one move is in flight, so that a commit cycle has one move, however many consumers there are.
+   * Serves all waiting consumers with one read and one move. The read overlaps with the previous move. Only one move is
+   * in flight, so a commit cycle has one move regardless of the number of consumers.
    */
   async #serveWaiting(): Promise<void> {
     const consumers = this.#waiting;
@@ -140,12 +140,12 @@ export class SharedCursor {
     let reading = Infinity;
     try {
       this.#writer.mustAccept();
-      // Entries that were trimmed before anyone consumed them are skipped. The next move makes that durable.
+      // Skip messages below the log start offset. The next move makes that durable.
       const from = this.#next = Math.max(this.#next, this.#firstOffset());
       const lastStableOffset = this.#lastStableOffset;
       const wanted = consumers.reduce((sum, { count }) => sum + count, 0);
       const count = Math.min(wanted, lastStableOffset - from, CONSUME_ENTRIES_MAX);
-      // ⛔ Beside the next consumers, not before them: the answer may take seconds, and a message may come meanwhile.
+      // ⛔ Don't block later consumers: the leadership check may take seconds, and a message may arrive meanwhile.
       if (count <= 0) return void this.#respondEmpty(consumers);
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });
@@ -159,7 +159,7 @@ export class SharedCursor {
       }
       this.#emit?.({ kind: "take", offset: entries.firstOffset, batch: entries });
       await this.#moving;
-      // The previous move failed. Its entries are to be handed out again, so what was read after them is useless.
+      // The previous move failed. Its messages must be delivered first, so discard this read.
       if (this.#next !== from) throw this.#failure;
       this.#next = entries.firstOffset + entries.count;
       const served = share(entries, consumers, { isAll: this.#next >= lastStableOffset });
@@ -167,7 +167,7 @@ export class SharedCursor {
       this.#moving = this.#move(served);
     } catch (error) {
       if (this.#firstOffset() > reading) {
-        // The entries were trimmed during the read. Serve the consumers from what is left.
+        // The messages were deleted during the read. Retry from the new log start offset.
         this.#waiting = consumers.concat(this.#waiting);
         return;
       }
@@ -175,13 +175,13 @@ export class SharedCursor {
     }
   }
 
-  /** No message from here on is handed out: it isn't committed, or may be part of an open transaction. */
+  /** The delivery limit. Messages from this offset on are uncommitted, or may belong to an open transaction. */
   get #lastStableOffset(): number {
     const { control, offset } = this.#writer.committed;
     return control.transactions.firstUnstableOffset ?? this.#baseOffset + offset;
   }
 
-  /** Tells consumers that there is nothing, once that is certain. Serves them again if entries come before. */
+  /** Returns an empty result once leadership is confirmed. Serves the consumers again if messages arrive first. */
   async #respondEmpty(consumers: WaitingConsumer[]): Promise<void> {
     const end = this.#lastStableOffset;
     const isEmpty = () => this.#lastStableOffset === end;
@@ -216,8 +216,8 @@ export class SharedCursor {
 }
 
 /**
- * Refuses the consumers that a long message can't be sent to, and returns the others. ⛔ Before the cursor moves: afterwards
- * the message would be lost.
+ * Rejects the consumers whose size limit a large message exceeds, and returns the others. ⛔ Call it before the cursor
+ * moves, or the message would be lost.
  */
 function rejectOversized(
   { bytes: { length } }: Entries,
@@ -225,15 +225,17 @@ function rejectOversized(
 ): WaitingConsumer[] {
   return consumers.filter(({ bytesMax, reject }) => {
     if (length <= bytesMax) return true;
-    const hint = "only GET at the node that leads the partition returns it";
-    reject(new TooLargeError(`the next message has ${length} bytes unpacked: ${hint}`));
+    const hint = "send GET directly to the partition's leader";
+    reject(
+      new TooLargeError(`the next message is too large (${length} bytes uncompressed): ${hint}`),
+    );
     return false;
   });
 }
 
 /**
- * Deals out entries to consumers in order. The last one that is served may get fewer than it asked for. Those after it
- * wait for the next read, or get none if `isAll` says that no more are committed.
+ * Distributes messages to consumers in order. The last consumer served may get fewer than it requested. The remaining
+ * consumers wait for the next read, or get an empty result if `isAll` indicates that no more messages are committed.
  */
 function share(
   entries: Entries,

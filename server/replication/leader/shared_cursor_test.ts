@@ -7,7 +7,7 @@ import type { SegmentWriter } from "./segment_writer.ts";
 import { type ConsumedEntries, SharedCursor } from "./shared_cursor.ts";
 import { NO_CONTROL } from "../segment/mod.ts";
 
-/** A writer whose moves commit or fail when the test says so. */
+/** A writer whose moves the test commits or fails explicitly. */
 class FakeWriter {
   committed = { offset: 0, control: NO_CONTROL };
   isClosed = false;
@@ -22,7 +22,7 @@ class FakeWriter {
   }
 }
 
-/** Entry n of the partition is the text `n`. */
+/** Message n of the partition is the string `n`. */
 class FakeSource implements MessageSource {
   reads = 0;
   failure: Error | null = null;
@@ -78,7 +78,7 @@ Deno.test("SharedCursor.consume() resolves only when the move is committed", asy
   assert.equal(cursor.committed, 2);
 });
 
-Deno.test("SharedCursor.consume() gives each entry to one consumer, with one move for all that wait", async () => {
+Deno.test("SharedCursor.consume() delivers each message to one consumer, with one move for all waiters", async () => {
   const { writer, source, cursor } = setUp(100);
   const first = cursor.consume(1);
   const others = [cursor.consume(2), cursor.consume(3), cursor.consume(1)];
@@ -93,7 +93,7 @@ Deno.test("SharedCursor.consume() gives each entry to one consumer, with one mov
   assert.deepEqual(all, [["0"], ["1", "2"], ["3", "4", "5"], ["6"]]);
 });
 
-Deno.test("SharedCursor.consume() reports that no more entries are committed", async () => {
+Deno.test("SharedCursor.consume() reports that no more messages are committed", async () => {
   const { writer, cursor } = setUp(3);
   const taken = [cursor.consume(2), cursor.consume(2), cursor.consume(2)];
   for (let i = 0; i < 2; i++) {
@@ -110,7 +110,7 @@ Deno.test("SharedCursor.consume() reports that no more entries are committed", a
   assert.deepEqual(textsOf(await later), ["3"]);
 });
 
-Deno.test("SharedCursor.consume() returns entries again when their move failed", async () => {
+Deno.test("SharedCursor.consume() redelivers messages whose move failed", async () => {
   const { writer, cursor } = setUp(5);
   const failed = cursor.consume(2);
   await settle();
@@ -137,7 +137,7 @@ Deno.test("SharedCursor.consume() skips nothing when a read fails", async () => 
   assert.deepEqual(textsOf(await again), ["0"]);
 });
 
-Deno.test("SharedCursor.consume() moves past no message that can't be sent to the consumer", async () => {
+Deno.test("SharedCursor.consume() doesn't move past a message that is too large for the consumer", async () => {
   const { writer, source, cursor } = setUp(2);
   const long = new Uint8Array(2 * READ_BYTES_MAX);
   source.read = (firstOffset) => Promise.resolve({ ...batchOf(long), firstOffset });
@@ -153,13 +153,13 @@ Deno.test("SharedCursor.consume() moves past no message that can't be sent to th
   assert.equal((await near).count, 1);
 });
 
-Deno.test("SharedCursor.consume() is refused once the segment is closed", async () => {
+Deno.test("SharedCursor.consume() is rejected once the segment is closed", async () => {
   const { writer, cursor } = setUp(5);
   writer.isClosed = true;
   await assert.rejects(cursor.consume(1), SegmentClosedError);
 });
 
-Deno.test("SharedCursor.settled() waits until a committed move has its effect", async () => {
+Deno.test("SharedCursor.settled() waits until a committed move is applied", async () => {
   const { writer, cursor } = setUp(10);
   const taking = cursor.consume(4);
   await settle();
@@ -169,7 +169,7 @@ Deno.test("SharedCursor.settled() waits until a committed move has its effect", 
   await taking;
 });
 
-Deno.test("SharedCursor.consume() skips trimmed entries, and makes that durable", async () => {
+Deno.test("SharedCursor.consume() skips trimmed messages, and makes that durable", async () => {
   const { writer, cursor, trimmed } = setUp(9);
   trimmed.firstOffset = 7;
   const first = cursor.consume(1);
@@ -184,7 +184,7 @@ Deno.test("SharedCursor.consume() skips trimmed entries, and makes that durable"
   assert.equal(cursor.committed, 8);
 });
 
-Deno.test("SharedCursor continues after the trimmed entries if they are trimmed during a read", async () => {
+Deno.test("SharedCursor resumes at the log start offset if messages are trimmed during a read", async () => {
   const { cursor, source, trimmed, writer } = setUp(9);
   source.failure = new Error("no replica is held here");
   const first = cursor.consume(1);
@@ -206,13 +206,13 @@ Deno.test("SharedCursor carries over the last move in the log, even if its outco
   writer.moves[0]!.fail(new OutcomeUnknownError("no majority confirmed it in time"));
   await assert.rejects(unknown);
   assert.deepEqual([cursor.committed, cursor.carriedOver], [0, 3]);
-  // Entries that no consumer got are consumed again, and their move stands after the other one.
+  // Undelivered messages are consumed again, and their move follows the earlier one in the log.
   const taken = cursor.consume(1);
   await settle();
   writer.moves[1]!.commit();
   assert.deepEqual(textsOf(await taken), ["0"]);
   assert.deepEqual([cursor.committed, cursor.carriedOver], [1, 1]);
-  // A move that was refused is not in the log.
+  // A rejected move is not in the log.
   const refused = cursor.consume(1);
   await settle();
   writer.moves[2]!.fail(new Error("the disk is full"));

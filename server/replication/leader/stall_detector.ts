@@ -1,5 +1,5 @@
 /**
- * Detects that a segment's writer makes no progress, and decides what the writer does about it.
+ * Detects that a segment writer has stalled, and chooses the writer's reaction.
  *
  * @module
  */
@@ -9,52 +9,52 @@ import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
  * How long accepted records may wait without any commit before the writer ends the segment, in milliseconds. A replica
- * that became uncertain refuses records while the segment is open. If too few others are left, only the next segment takes
- * appends again.
+ * that became uncertain rejects records for the rest of the segment. If the others can't form a write quorum, only a
+ * new segment can accept appends.
  */
 export const STALLED_MS = 3000;
 
 /**
- * How long this node's own disk may not respond before the writer gives up, in milliseconds. It is longer than
- * {@link STALLED_MS}, since a slow disk with much to write isn't dead.
+ * How long the local disk may stall before the writer fails its appends, in milliseconds. It is longer than
+ * {@link STALLED_MS}, because a slow disk with a large backlog hasn't failed.
  */
 export const DISK_STALL_MS = 10_000;
 
-assert(STALLED_MS < REQUEST_TIMEOUT_MS, "a stall is noticed while its first request waits");
+assert(STALLED_MS < REQUEST_TIMEOUT_MS, "a stall must be detected before a request times out");
 
-/** The state of a writer. Positions are those of its log. */
+/** A snapshot of a writer's progress, in log positions. */
 export interface WriterProgress {
   readonly endPosition: number;
-  /** A majority has the records before it. */
+  /** The records before this position are durable on a write quorum. */
   readonly committedPosition: number;
-  /** The records before it are committed, and written to this node's disk. */
+  /** The records before this position are committed and written to the local disk. */
   readonly donePosition: number;
-  /** The segment has no other replicas. */
+  /** Whether the segment has no followers. */
   readonly isAlone: boolean;
-  readonly isCutShort: boolean;
+  readonly isSealedEarly: boolean;
   readonly hasLease: boolean;
 }
 
-/** A stall that has lasted too long. */
+/** A stall that has exceeded its timeout. */
 export interface Stall {
-  /** Whether this node's disk is the cause. Otherwise no majority confirms the records. */
+  /** Whether the local disk is the cause. Otherwise the records haven't reached a write quorum. */
   readonly isLocalDisk: boolean;
   /**
-   * `cutShort`: seal the segment at what is committed. `abandon`: leave the seal to a recovery. `failAppends`: no other node
-   * can take over, so only the waiting appends fail. The writer continues when its disk does.
+   * `sealEarly`: seal the segment at the commit position. `abandon`: let a recovery seal it. `failAppends`: there is no
+   * node to fail over to, so only the pending appends fail, and the writer resumes when the disk recovers.
    */
-  readonly action: "cutShort" | "abandon" | "failAppends";
+  readonly action: "sealEarly" | "abandon" | "failAppends";
 }
 
-/** Owns the start time of a writer's stall. `SegmentWriter.expire` calls it. */
+/** Tracks how long a writer has been stalled. Called by `SegmentWriter.expire`. */
 export class StallDetector {
-  /** When the stall was noticed. `null`: there is none. */
+  /** When the stall was first detected, or `null` if there is none. */
   sinceMs: number | null = null;
   #position = 0;
 
-  /** Call it regularly while records wait. `null`: there is nothing to do. */
+  /** Returns the stall to handle, or `null`. Call it periodically while appends are pending. */
   check(progress: WriterProgress, nowMs: number): Stall | null {
-    const { committedPosition, donePosition, endPosition, hasLease, isAlone, isCutShort } =
+    const { committedPosition, donePosition, endPosition, hasLease, isAlone, isSealedEarly } =
       progress;
     if (donePosition === endPosition) return this.sinceMs = null;
     if (this.sinceMs === null || donePosition !== this.#position) {
@@ -63,10 +63,10 @@ export class StallDetector {
     }
     const stalledMs = nowMs - this.sinceMs;
     const isLocalDisk = isAlone || donePosition < committedPosition;
-    if (stalledMs >= STALLED_MS && !isAlone && !isCutShort && hasLease) {
-      return { isLocalDisk, action: "cutShort" };
+    if (stalledMs >= STALLED_MS && !isAlone && !isSealedEarly && hasLease) {
+      return { isLocalDisk, action: "sealEarly" };
     }
-    const limitMs = isLocalDisk ? DISK_STALL_MS : isCutShort ? 2 * STALLED_MS : STALLED_MS;
+    const limitMs = isLocalDisk ? DISK_STALL_MS : isSealedEarly ? 2 * STALLED_MS : STALLED_MS;
     if (stalledMs < limitMs) return null;
     if (isAlone) this.sinceMs = null;
     return { isLocalDisk, action: isAlone ? "failAppends" : "abandon" };

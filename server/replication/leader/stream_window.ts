@@ -4,50 +4,51 @@
  * @module
  */
 
-/** Bytes on their way to a node at a time. One more message may exceed it. */
+/** Maximum bytes in flight to one node. The last request may exceed it. */
 export const STREAMED_BYTES_MAX: number = 16 * 1024 * 1024;
 
-/** A stream that waits for its turn. */
+/** A stream that is waiting for window capacity or a connection. */
 export interface WaitingStream {
-  /** Called when there is room. */
+  /** Called when the window has capacity. */
   resume(): void;
   /** Called when the node is connected. */
   reconnect(): void;
 }
 
 /**
- * What the streams of all segments to one node share. It limits what they have on their way there: each stream has a
- * window of its own, but there may be thousands. And while the node is disconnected, they wait for it together.
+ * Limits the total bytes that the streams of all segments have in flight to one node. Each stream also has its own
+ * window, but there may be thousands of streams. While the node is disconnected, they share one wait for the
+ * connection.
  *
- * ⛔ Without this, records for other partitions and calls would wait behind everything that the connection takes. When a
- * node with many partitions came back, most of what was read for it would be refused, and read again.
+ * ⛔ Without this limit, other partitions and RPCs would queue behind a full connection buffer. When a node with many
+ * partitions reconnected, most records read for it would be rejected by the connection and read again.
  */
 export class StreamWindow {
   #bytes = 0;
-  /** In the order in which they began to wait. */
+  /** Streams waiting for capacity, in FIFO order. */
   readonly #waiting: Set<WaitingStream> = new Set();
-  /** Those that wait for a connection. */
+  /** Streams waiting for a connection. */
   readonly #disconnected: Set<WaitingStream> = new Set();
   #isAwaited = false;
 
-  /** Whether the stream may send another message. If not, it is resumed when it may. */
+  /** Whether the stream may send another request. If not, it is queued and resumed later. */
   hasCapacityFor(stream: WaitingStream): boolean {
     if (this.#bytes < STREAMED_BYTES_MAX) return true;
     this.#waiting.add(stream);
     return false;
   }
 
-  /** Whether the stream waits until there is room. */
+  /** Whether the stream is waiting for capacity. */
   isAwaitedBy(stream: WaitingStream): boolean {
     return this.#waiting.has(stream);
   }
 
-  take(bytes: number): void {
+  acquire(bytes: number): void {
     this.#bytes += bytes;
   }
 
-  /** Gives back what was taken: the node has answered, or the message is lost. */
-  give(bytes: number): void {
+  /** Releases capacity after a request has completed or failed, and resumes waiting streams. */
+  release(bytes: number): void {
     this.#bytes -= bytes;
     if (this.#waiting.size === 0) return;
     for (const stream of this.#waiting) {
@@ -58,8 +59,8 @@ export class StreamWindow {
   }
 
   /**
-   * Reconnects the stream when `connected` resolves. ⛔ The node may never come back, and a new segment begins every few
-   * seconds. So the promise has one handler for all streams, and no stopped one is kept in memory.
+   * Reconnects the stream when `connected` resolves. ⛔ The node may never return, and new segments start every few
+   * seconds. All streams therefore share one promise handler, so that stopped streams aren't retained.
    */
   awaitConnection(connected: Promise<void>, stream: WaitingStream): void {
     this.#disconnected.add(stream);
@@ -73,8 +74,8 @@ export class StreamWindow {
     });
   }
 
-  /** The stream has stopped. */
-  forget(stream: WaitingStream): void {
+  /** Removes a stopped stream. */
+  remove(stream: WaitingStream): void {
     this.#waiting.delete(stream);
     this.#disconnected.delete(stream);
   }

@@ -16,7 +16,7 @@ function textsOf(bytes: Uint8Array): string[] {
   return texts;
 }
 
-Deno.test("TailBuffer.from() returns whole batches from the start of a batch", () => {
+Deno.test("TailBuffer.from() returns complete batches, starting at a batch boundary", () => {
   const tail = new TailBuffer(7, { capacityBytes: 1000 });
   tail.append(7, batchOfTexts(["a", "b"]));
   tail.append(9, batchOfTexts(["c"]));
@@ -27,7 +27,7 @@ Deno.test("TailBuffer.from() returns whole batches from the start of a batch", (
   assert.equal(tail.from(10, 1000), null);
 });
 
-Deno.test("TailBuffer keeps the newest batches, whatever their sizes", () => {
+Deno.test("TailBuffer retains the newest batches, for any batch sizes", () => {
   const sizes = fc.array(fc.array(fc.nat(40), { minLength: 1, maxLength: 4 }), { minLength: 1 });
   fc.assert(fc.property(sizes, (batches) => {
     const tail = new TailBuffer(0, { capacityBytes: 100 });

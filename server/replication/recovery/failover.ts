@@ -1,5 +1,5 @@
 /**
- * Watches the leaders of open segments, on the Raft leader's node, and recovers the segments of those that are gone.
+ * Monitors the leaders of open segments, and recovers the segments of failed leaders. Runs on the Raft leader.
  *
  * @module
  */
@@ -18,63 +18,63 @@ import { wallStamp } from "../leader/mod.ts";
 import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 import { recoverSegment, type RecoveryParts } from "./recovery.ts";
 
-/** How soon after a change the leaders are checked, and how often while recoveries run or wait, milliseconds. */
+/** Delay of the check after a change, and the check interval while recoveries are pending, in milliseconds. */
 const CHECK_MS = 100;
-/** The shortest time between two checks, milliseconds. A timer may be a little early. */
+/** Minimum interval between checks, in milliseconds. A timer may fire slightly early. */
 const CHECK_MS_MIN = 5;
 /**
- * Recoveries that run at the same time. Each one mostly waits for disks and other nodes, and shares syncs and messages
- * with the others. When one ends, the next begins.
+ * Maximum number of concurrent recoveries. A recovery mostly waits for disks and other nodes, and shares syncs and
+ * network messages with the others.
  */
 const RECOVERIES_MAX = 1024;
 /**
- * Recoveries that the scheduler admits together. If all began together, they would also wait for their disks together,
- * and the processors would have nothing to do meanwhile.
+ * Maximum number of recoveries that the scheduler admits in one batch. If all started together, they would all wait for
+ * the disks at the same time and leave the CPUs idle.
  */
 const RECOVERY_BATCH_SIZE_MAX = 64;
-/** Estimate for beginning one recovery, in milliseconds. */
+/** Estimated cost of starting one recovery, in milliseconds. */
 const BEGIN_MS = 1 / 32;
 /**
- * If a check is late by more than this, it says nothing about the other nodes, milliseconds. This process was busy or
- * suspended, and hasn't read yet what they sent meanwhile.
+ * A check that is late by more than this many milliseconds is skipped. This process was busy or paused, and hasn't
+ * processed the messages that other nodes sent in the meantime.
  */
 const LATE_MS = 250;
-/** Before a failed recovery is tried again. A change of the nodes ends the wait. */
+/** Backoff before a failed recovery is retried. A change in any node's state resets it. */
 const BACKOFF = new Backoff({ minMs: 100, maxMs: 3000 });
 
-/** What is logged about recoveries. */
+/** Log messages for recoveries. */
 const TEXTS = {
   begun: {
     level: "info",
-    one: "recovering a segment whose leader is gone",
-    many: "recovering segments whose leaders are gone",
+    one: "recovering a segment after a leader failure",
+    many: "recovering segments after a leader failure",
   },
   done: { level: "info", one: "segment recovered", many: "segments recovered" },
   mayHaveLost: {
     level: "error",
-    one: "acknowledged entries may be lost: too few replicas are sure of what they had",
-    many: "acknowledged entries may be lost: too few replicas of these segments are certain",
+    one:
+      "acknowledged messages may be lost: too few replicas of the segment are known to be complete",
+    many:
+      "acknowledged messages may be lost: too few replicas of these segments are known to be complete",
   },
   failed: {
     level: "warn",
-    one: "a segment can't be recovered yet",
-    many: "segments can't be recovered yet",
+    one: "failed to recover a segment; retrying",
+    many: "failed to recover segments; retrying",
   },
 } as const satisfies Record<string, AggregatedText>;
 
-/** What failover needs besides what a recovery needs. */
+/** Dependencies of {@link Failover}. */
 export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" | "onMayHaveLost"> {
   clock: Clock;
   random: Random;
   jobs: BackgroundJobs;
   isRaftLeader: () => boolean;
-  /**
-   * 0 or less if a node counts as gone. Otherwise when to ask again, in milliseconds. Infinity for this node.
-   */
+  /** Time until the node is considered down, in milliseconds. 0 or less if it is down, and Infinity for this node. */
   failoverMsLeft: (node: number) => number;
 }
 
-/** A recovery that failed. It may have to wait for a node for a long time. */
+/** The backoff state of a failed recovery. It may have to wait a long time for a node. */
 interface Failure {
   count: number;
   notBeforeMs: number;
@@ -86,26 +86,26 @@ interface Due {
   open: SegmentInfo;
 }
 
-/** One per node. It acts only on the Raft leader's node. */
+/** Starts and retries segment recoveries. Every node has one instance, which is active only on the Raft leader. */
 export class Failover {
   readonly #parts: FailoverParts & RecoveryParts;
   readonly #log: AggregatedLog<keyof typeof TEXTS>;
-  /** Its subjects are partitions. */
+  /** Tracks failures per partition. */
   readonly #job: BackgroundJob;
   readonly #running: Set<string> = new Set();
-  /** What the last check found and has no room to run yet. The first ones are at the end. */
+  /** Recoveries that the last check found and that haven't started yet. The next one to start is last. */
   #due: Due[] = [];
   /** Failed recoveries, by partition. */
   readonly #failures: Map<string, Failure> = new Map();
   /** The state of the nodes at the last check. */
   #nodes = "";
   #timer: Timer | null = null;
-  /** When the timer fires. Infinity while there is none. */
+  /** When the timer fires, or Infinity if it isn't set. */
   #nextMs = Infinity;
-  /** Metadata has changed since the last check of all partitions. */
+  /** Whether metadata has changed since the last scan of all partitions. */
   #hasChanged = false;
   #wasLate = false;
-  /** Whether due recoveries wait for the scheduler. */
+  /** Whether pending recoveries are waiting for the scheduler. */
   #awaitsTurn = false;
   #isStopped = false;
 
@@ -122,7 +122,8 @@ export class Failover {
     this.#job = parts.jobs.register({
       name: "failover",
       impact: "a partition has no leader",
-      advice: 'Start the nodes that have its replicas. See "A node dies" in OPERATIONS.md',
+      advice:
+        "Start the nodes that have its replicas. See docs/operating/runbooks/offline-partitions.md",
     });
   }
 
@@ -136,20 +137,20 @@ export class Failover {
     this.#log.flush();
   }
 
-  /** This node became the Raft leader, or metadata changed leaders or node epochs. Checks soon. */
+  /** Schedules a check. Called when this node becomes the Raft leader, or segment leaders or node epochs change. */
   changed(): void {
     if (this.#hasChanged || !this.#parts.isRaftLeader()) return;
     this.#hasChanged = true;
     this.#checkWithin(CHECK_MS);
   }
 
-  /** A node is gone. */
+  /** Schedules an immediate check. Called when a node is detected as down. */
   checkNow(): void {
     this.#hasChanged = true;
     this.#checkWithin(0);
   }
 
-  /** Checks after this delay, or earlier if that is planned already. */
+  /** Schedules a check after `delayMs`, unless an earlier one is already scheduled. */
   #checkWithin(delayMs: number): void {
     const { clock } = this.#parts;
     const atMs = clock.nowMs() + delayMs;
@@ -158,7 +159,7 @@ export class Failover {
     this.#nextMs = atMs;
     this.#timer = clock.after(delayMs, () => {
       this.#nextMs = Infinity;
-      // Once is enough: until the next check, the input of that time is read.
+      // Skip at most one check in a row: the pending input is processed before the next one.
       this.#wasLate = !this.#wasLate && clock.nowMs() - atMs > LATE_MS;
       if (this.#parts.isRaftLeader()) {
         return this.#checkWithin(this.#wasLate ? CHECK_MS : Math.max(CHECK_MS_MIN, this.#check()));
@@ -168,13 +169,11 @@ export class Failover {
     });
   }
 
-  /**
-   * Starts the recoveries that are needed. Returns how long none can be needed unless something changes, milliseconds.
-   */
+  /** Starts the recoveries that are due. Returns the delay until the next check, in milliseconds. */
   #check(): number {
     const { metadata: { state } } = this.#parts;
-    // ⛔ Ask once for each node, since time passes. A node that counted as alive above and as gone below would be
-    // neither replaced nor waited for, and its segments would stay without a leader.
+    // ⛔ Query each node's liveness only once, because time advances during the check. A node that was first live and
+    // then down would get neither a failover nor a timer, and its segments would stay leaderless.
     const waitsMs: Map<number, number> = new Map();
     const waitMsOf = (node: number) => {
       const waitMs = waitsMs.get(node) ?? this.#parts.failoverMsLeft(node);
@@ -182,19 +181,19 @@ export class Failover {
       return waitMs;
     };
     const isAlive = (node: number) => waitMsOf(node) > 0;
-    const haveNodesChanged = this.#maybeForgetFailures(isAlive);
+    const haveNodesChanged = this.#maybeResetBackoffs(isAlive);
     const leaders = [...state.nodes.keys()].filter((id) => state.leads.of(id) > 0);
-    // While all leaders live, only a change of metadata can make a recovery necessary. But one that has failed must go on
-    // when a dead leader returns: its failure was just forgotten.
+    // While all leaders are live, only a metadata change can require a recovery. The exception is a failed recovery
+    // whose leader has returned: its backoff state was just cleared, and it must still complete.
     if (this.#hasChanged || haveNodesChanged || this.#isBusy || !leaders.every(isAlive)) {
-      // While thousands are left of the last search, the next one can wait.
+      // Defer the next scan until the recoveries from the last one have started. There may be thousands.
       if (haveNodesChanged || this.#due.length === 0) {
         this.#hasChanged = false;
         this.#due = this.#findDue(isAlive).reverse();
       }
       this.#startDue();
     }
-    // A gone leader whose segments have no other replica needs no timer: its next node epoch registers itself.
+    // A failed leader with unreplicated segments needs no timer: it registers a new node epoch when it restarts.
     const waits = leaders.map(waitMsOf).filter((waitMs) => waitMs > 0);
     return Math.min(...waits, this.#isBusy ? CHECK_MS : Infinity);
   }
@@ -203,7 +202,7 @@ export class Failover {
     return this.#running.size + this.#failures.size + this.#due.length > 0;
   }
 
-  /** Checks all partitions. */
+  /** Scans all partitions for segments that need a recovery. */
   #findDue(isAlive: (node: number) => boolean): Due[] {
     const { clock, metadata: { state } } = this.#parts;
     for (const partition of this.#failures.keys()) {
@@ -217,7 +216,7 @@ export class Failover {
       if (this.#running.has(partition)) continue;
       const open = openSegmentOf(info);
       if (!needsRecovery(open, state.nodes.get(open.leader), isAlive)) {
-        this.#failures.delete(partition); // sealed after all; perhaps only the answer was lost
+        this.#failures.delete(partition); // the segment was sealed; perhaps only the response was lost
         continue;
       }
       const failure = this.#failures.get(partition);
@@ -225,14 +224,14 @@ export class Failover {
       else if (failure.notBeforeMs <= nowMs) retries.push({ partition, open, failure });
     }
     this.#job.retain((partition) => this.#failures.has(partition));
-    // Retries come after all others, in turn. A segment that can't be recovered must not block one that can.
+    // Retries go last, longest-waiting first. An unrecoverable segment must not block recoverable ones.
     retries.sort((a, b) => a.failure.notBeforeMs - b.failure.notBeforeMs);
     return [...due, ...retries];
   }
 
   #startDue(): void {
-    // Nothing can be committed now. Whoever leads Raft next finds these segments again. Without this, the last node of a
-    // cluster that stops would be busy with thousands of recoveries, each for as long as a request may wait.
+    // Nothing can be committed now, and the next Raft leader finds these segments again. Otherwise the last node in a
+    // cluster-wide shutdown would run thousands of recoveries, each until its request timeout.
     if (!this.#parts.isRaftLeader()) this.#due = [];
     while (this.#startable > 0 && !this.#awaitsTurn) {
       const count = Math.min(this.#startable, RECOVERY_BATCH_SIZE_MAX);
@@ -259,10 +258,10 @@ export class Failover {
   }
 
   /**
-   * A failed recovery may succeed when a node returns or is given up. So a change of the nodes ends all waits. Returns
-   * whether there was one.
+   * Resets all backoffs if any node's state has changed, and returns whether it has. A failed recovery may succeed once
+   * a node returns or is declared lost.
    */
-  #maybeForgetFailures(isAlive: (node: number) => boolean): boolean {
+  #maybeResetBackoffs(isAlive: (node: number) => boolean): boolean {
     const { declaredLost, nodes } = this.#parts.metadata.state;
     const now = [...nodes.values()]
       .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isAlive(id)} ${declaredLost.has(id)}`)
@@ -295,10 +294,10 @@ export class Failover {
 }
 
 /**
- * Whether the open segment needs a recovery. It does if its seal has begun, if its leader runs with another node epoch
- * (which must not write it), or if its leader is silent. A segment whose only replica is on its leader waits for that
- * node, since no other node has anything. If the node was removed before it was given the segment, it won't return,
- * and the segment needs a recovery. Pure.
+ * Whether the open segment needs a recovery: its seal has started, its leader has restarted with a new node epoch
+ * (which must not write it), or its leader is unresponsive. An unreplicated segment waits for its node instead, since
+ * no other node has the data. The exception is a node that was removed before the segment was assigned, and so never
+ * returns. Pure.
  */
 export function needsRecovery(
   open: SegmentInfo,

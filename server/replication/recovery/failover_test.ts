@@ -9,11 +9,11 @@ import { type Command, type Metadata, MetadataState, openSegmentOf } from "../..
 import { Failover } from "./failover.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
 
-/** More than run at the same time. */
+/** More than the limit of concurrent recoveries. */
 const STUCK = 1200;
 const DEAD = [4, 5];
 
-/** The Raft leader of five nodes, of which two die. Node 4 led all partitions. */
+/** The Raft leader of five nodes, two of which fail. Node 4 led all partitions. */
 function setUp({
   stuck = STUCK,
   patienceOf = (_node: number): number => 0,
@@ -72,14 +72,14 @@ function setUp({
   return { clock, dead, failover, leaderOf, proposals, state };
 }
 
-Deno.test("Failover recovers what it can, however many segments wait for a dead node", async () => {
+Deno.test("Failover recovers all recoverable segments while many others wait for a failed node", async () => {
   const { clock, dead, failover, leaderOf, proposals } = setUp();
   failover.start();
   await clock.runFor(1000);
   assert.equal(leaderOf("last"), 1);
   assert.equal(leaderOf("stuck 0"), 4);
 
-  // Waiting doesn't fill Raft's log either.
+  // Retries add no Raft entries.
   await clock.runFor(60_000);
   assert.equal(proposals.length, STUCK + 2);
 
@@ -89,7 +89,7 @@ Deno.test("Failover recovers what it can, however many segments wait for a dead 
   failover.stop();
 });
 
-Deno.test("Failover begins the next recovery when one ends, without waiting for a check", async () => {
+Deno.test("Failover starts the next recovery when one completes, without waiting for a check", async () => {
   const { clock, dead, failover, leaderOf } = setUp({ stuck: 5000 });
   dead.delete(5);
   failover.start();
@@ -99,9 +99,9 @@ Deno.test("Failover begins the next recovery when one ends, without waiting for 
   failover.stop();
 });
 
-Deno.test("Failover takes no node for dead because this process was suspended itself", async () => {
+Deno.test("Failover doesn't declare a node down because of a local process pause", async () => {
   const { clock, dead, failover, leaderOf } = setUp({ stuck: 0 });
-  // The check comes late. What the leader has sent is read after it.
+  // The check runs late, before the leader's pending messages are processed.
   const nowMs = clock.nowMs.bind(clock);
   let lateMs = 0;
   clock.nowMs = () => nowMs() + lateMs;
@@ -112,15 +112,15 @@ Deno.test("Failover takes no node for dead because this process was suspended it
   dead.delete(4);
   await clock.runFor(1000);
   assert.equal(leaderOf("last"), 4);
-  // But it is only given one more check.
+  // The leader gets only one extra check.
   dead.add(4);
   await clock.runFor(2000);
   assert.equal(leaderOf("last"), 1);
   failover.stop();
 });
 
-Deno.test("Failover replaces a leader whose time runs out during the check", async () => {
-  // A real clock advances during one check: there is a little time left at first, and none later.
+Deno.test("Failover replaces a leader whose timeout expires during the check", async () => {
+  // A real clock advances during a check, so the timeout expires between two queries.
   const leftMs = [0.2, 0.1];
   const patienceOf = (node: number) => node === 4 ? leftMs.shift() ?? -0.1 : 0;
   const { clock, failover, leaderOf } = setUp({ stuck: 0, patienceOf });
@@ -146,12 +146,12 @@ Deno.test("Failover stops checking when the partitions that it could not recover
   failover.stop();
 });
 
-Deno.test("Failover goes on with a recovery that had failed when the dead leader returns", async () => {
+Deno.test("Failover resumes a failed recovery when the old leader returns", async () => {
   const { clock, dead, failover, leaderOf } = setUp({ stuck: 1 });
   failover.start();
   await clock.runFor(10_000);
   assert.equal(leaderOf("stuck 0"), 4);
-  // Its seal has begun, so it may not write any more.
+  // The seal has started, so the old leader may no longer write.
   dead.clear();
   await clock.runFor(5000);
   assert.equal(leaderOf("stuck 0"), 1);
@@ -168,14 +168,14 @@ Deno.test("Failover recovers a segment that its leader abandons while thousands 
   state.apply({ kind: "beginSeal", partition: "abandoned", segment: 1 }, []);
   failover.changed();
   await clock.runFor(100);
-  fences.resolve(); // all others are done before the next check
+  fences.resolve(); // all other recoveries complete before the next check
   await clock.runFor(1000);
   assert.equal(leaderOf("stuck 0"), 1);
   assert.equal(leaderOf("abandoned"), 1);
   failover.stop();
 });
 
-Deno.test("Failover begins no more recoveries when its node no longer leads Raft", async () => {
+Deno.test("Failover starts no more recoveries when its node is no longer the Raft leader", async () => {
   let isLeading = true;
   const { clock, failover, proposals } = setUp({ isRaftLeader: () => isLeading });
   failover.start();
@@ -191,7 +191,7 @@ Deno.test("Failover begins no more recoveries when its node no longer leads Raft
   failover.stop();
 });
 
-Deno.test("Failover logs one error for many segments that may have lost entries", async () => {
+Deno.test("Failover logs one error for many segments with possible data loss", async () => {
   const errors: unknown[] = [];
   const logger: Logger = {
     ...silentLogger,

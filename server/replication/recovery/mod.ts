@@ -1,6 +1,6 @@
 /**
- * What happens when the leader of a segment is gone: `failover.ts` notices it, and `recovery.ts` fences the replicas,
- * decides on the length, and seals. Uses `segment/`, `follower/` and `leader/`.
+ * Failover of a segment's leader. `failover.ts` detects the failure, and `recovery.ts` fences the replicas, chooses the
+ * length, and seals the segment. Uses `segment/`, `follower/` and `leader/`.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * The recovery of one segment whose leader is gone (spec/DESIGN.md §6, "Failover"): begin the seal, fence the
- * replicas, decide on the length, copy the tail, seal. Any node can repeat each step, and two can do so at the same
- * time. The first `SealSegment` wins, and every length that they can reach includes all acknowledged entries.
+ * Recovery of a segment whose leader has failed (docs/internals/failover.md): begin the seal, fence the replicas,
+ * choose the length, copy the tail, and seal. Any node can repeat any step, and recoveries may run concurrently. The
+ * first `SealSegment` wins, and every length that a recovery can choose includes all acknowledged messages.
  *
  * @module
  */
@@ -20,15 +20,15 @@ import type { Placement } from "../leader/mod.ts";
 import { emitterOf, type SegmentEvents, type SegmentTarget } from "../segment/mod.ts";
 import type { FenceResponse } from "../follower/mod.ts";
 
-/** How long a replica may take to fence, milliseconds. */
+/** Timeout of a fence request, in milliseconds. */
 export const FENCE_TIMEOUT_MS = 2000;
-/** How long to wait for the other answers once there are enough certain ones, milliseconds. */
+/** How long to wait for the remaining replicas after a quorum of certain ones has responded, in milliseconds. */
 const STRAGGLER_MS = 100;
 
-/** What a recovery asks of all replicas, this node's own included. */
+/** The requests that a recovery sends to replicas, including the local one. */
 export interface RecoveryLink {
   fence: (node: number, target: SegmentTarget) => Promise<FenceResponse>;
-  /** `node` copies what it lacks, up to `end`, from the node `from`. */
+  /** Makes `node` copy its missing records, up to `end`, from node `from`. */
   complete: (
     node: number,
     target: SegmentTarget,
@@ -36,38 +36,38 @@ export interface RecoveryLink {
   ) => Promise<void>;
 }
 
-/** What a recovery is made from. */
+/** Dependencies of a segment recovery. */
 export interface RecoveryParts {
   metadata: Metadata;
   link: RecoveryLink;
   placeNext: (partition: PartitionInfo) => Placement;
-  /** The date of a seal, milliseconds since 1970. See `wallStamp`. */
+  /** Returns the timestamp for a seal. See `wallStamp`. */
   stampMs: () => number;
-  /** For time limits. */
+  /** Timers for timeouts. */
   timers: SharedTimers;
   logger: Logger;
-  /** Called after a seal for which too few replicas were certain. `entries`: how many the segment has. */
+  /** Called after a seal with possible data loss. `entries` is the segment's message count. */
   onMayHaveLost?: (target: SegmentTarget, sealed: { entries: number }) => void;
   events?: SegmentEvents | undefined;
 }
 
-/** The answer of the replica on `node`. */
-interface Answer extends FenceResponse {
+/** The fence response of the replica on `node`. */
+interface NodeFenceResponse extends FenceResponse {
   node: number;
 }
 
-/** What the answers say about the segment's end. */
+/** The segment's end, as chosen from the fence responses. */
 export interface SealDecision {
-  /** The answer with the largest length. The others copy from this replica. */
-  longest: Answer;
-  /** All replicas answered, but too few were certain: acknowledged entries may be missing. */
+  /** The response with the greatest length. The other replicas copy from that replica. */
+  longest: NodeFenceResponse;
+  /** Whether acknowledged messages may be missing, because too few of the responding replicas were certain. */
   mayHaveLost: boolean;
 }
 
 /**
- * Seals the partition's open segment. Does nothing if it is sealed already.
+ * Seals the partition's open segment. Does nothing if it is already sealed.
  *
- * @throws {UnavailableError} while too few replicas answer: try again.
+ * @throws {UnavailableError} if too few replicas respond. The caller should retry.
  */
 export async function recoverSegment(parts: RecoveryParts, target: SegmentTarget): Promise<void> {
   const { metadata } = parts;
@@ -77,50 +77,50 @@ export async function recoverSegment(parts: RecoveryParts, target: SegmentTarget
   const info = partition && openSegmentOf(partition);
   if (info?.number !== target.segment) return;
   if (hasNoReplicaLeft(info, metadata)) return await seal(parts, target, NOTHING);
-  const answers = await fenceReplicas(parts, target, info);
-  // Another recovery has sealed it without entries. Then no replica answers.
+  const responses = await fenceReplicas(parts, target, info);
+  // Another recovery may have sealed and dropped the segment as empty. Then no replica responds.
   if (metadata.state.isGone(target)) return;
   const permanentlyLost = permanentlyLostReplicas(info, metadata);
-  await sealLongest(parts, target, { answers, replicas: info.replicas, permanentlyLost });
+  await sealLongest(parts, target, { responses, replicas: info.replicas, permanentlyLost });
 }
 
-/** The answers of a segment's replicas. */
+/** A segment's replica set and its fence responses. */
 interface FencedSegment {
-  answers: readonly Answer[];
+  responses: readonly NodeFenceResponse[];
   replicas: readonly number[];
   permanentlyLost: ReadonlySet<number>;
 }
 
-/** Decides on the length, copies the tail, and seals. */
+/** Chooses the length, copies the tail, and seals the segment. */
 async function sealLongest(
   parts: RecoveryParts,
   target: SegmentTarget,
   segment: FencedSegment,
 ): Promise<void> {
-  const { answers, replicas } = segment;
-  const decision = decideSeal(answers, segment);
+  const { responses, replicas } = segment;
+  const decision = decideSeal(responses, segment);
   if (decision === null) {
     throw new UnavailableError(
-      `${target.partition}/${target.segment}: ${answers.length} of ${replicas.length} replicas answered`,
+      `${target.partition}/${target.segment}: only ${responses.length} of ${replicas.length} replicas responded`,
     );
   }
   emitterOf(parts.events, target)?.({
     kind: "decide",
-    answers: answers.map(({ node, length, isCertain }) => ({ node, length, isCertain })),
+    answers: responses.map(({ node, length, isCertain }) => ({ node, length, isCertain })),
     length: decision.longest.length,
     mayHaveLost: decision.mayHaveLost,
   });
   try {
     const copies = copiesFor(decision, segment);
-    await copyTail(parts, target, { answers, longest: decision.longest, ...copies });
+    await copyTail(parts, target, { responses, longest: decision.longest, ...copies });
   } catch (error) {
-    const others = answers.filter((answer) => answer !== decision.longest);
+    const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
-    // ⛔ Only if the others are certain: then nobody has acknowledged what they lack.
+    // ⛔ Drop a corrupt tail only if the other replicas form a certain quorum, which proves it was never acknowledged.
     if (!isCorrupt || decideSeal(others, segment)?.mayHaveLost !== false) throw error;
-    return await sealLongest(parts, target, { ...segment, answers: others });
+    return await sealLongest(parts, target, { ...segment, responses: others });
   }
-  await seal(parts, target, { ...decision, answers });
+  await seal(parts, target, { ...decision, responses });
   if (decision.mayHaveLost) parts.onMayHaveLost?.(target, { entries: decision.longest.entries });
 }
 
@@ -139,21 +139,21 @@ const NOTHING = {
     transactions: null,
   },
   mayHaveLost: false,
-  answers: [],
+  responses: [],
 };
 
 /**
- * Whether all nodes of the replica set were removed before the segment was opened, because its last leader hadn't
- * heard of that. ⛔ Then metadata names no node epoch that may write the segment, and won't name one after its seal has
- * begun.
+ * Whether all nodes of the replica set were removed before the segment was opened, which a previous leader with stale
+ * metadata can cause. ⛔ Metadata then names no node epoch as the writer, and never will once the seal has started.
  */
 function hasNoReplicaLeft(info: SegmentInfo, { state }: Metadata): boolean {
   return info.leaderNodeEpoch === "" && info.replicas.every((id) => !state.nodes.has(id));
 }
 
 /**
- * Replicas that will never answer: their node was given up, or was removed before the segment was opened. (The last
- * leader hadn't heard of the removal. A node that holds a segment isn't removed.)
+ * Returns the replicas that will never respond: their node was declared lost, or was removed before the segment was
+ * opened. The latter happens only if the previous leader had stale metadata, since a node with replicas can't be
+ * removed.
  */
 function permanentlyLostReplicas(
   { replicas }: SegmentInfo,
@@ -163,56 +163,57 @@ function permanentlyLostReplicas(
 }
 
 /**
- * ⛔ R − W + 1 certain answers (W: a majority of R) always include one replica with every acknowledged entry. The
- * records of uncertain replicas are used, but their answers don't count.
+ * Chooses the segment's end, or returns `null` if more responses are needed. Pure.
  *
- * If certain answers can never be enough, every replica must answer, except those on nodes that an operator has given
- * up (spec/DECISIONS.md, 26). Pure.
+ * ⛔ With replication factor R and write quorum W (a majority of R), any R − W + 1 certain responses include a replica
+ * with every acknowledged message. Records of uncertain replicas are used, but they don't count toward that quorum.
+ *
+ * Without that quorum, every replica must respond, except those on nodes that an operator has declared lost.
  */
 export function decideSeal(
-  answers: readonly Answer[],
+  responses: readonly NodeFenceResponse[],
   segment: { replicas: readonly number[]; permanentlyLost: ReadonlySet<number> },
 ): SealDecision | null {
   const { replicas, permanentlyLost } = segment;
-  if (answers.length === 0) return null;
-  let longest = answers[0]!;
+  if (responses.length === 0) return null;
+  let longest = responses[0]!;
   let certain = 0;
-  for (const answer of answers) {
-    if (answer.isCertain) certain++;
-    if (answer.length > longest.length) longest = answer;
+  for (const response of responses) {
+    if (response.isCertain) certain++;
+    if (response.length > longest.length) longest = response;
   }
   const mayHaveLost = certain < neededResponses(replicas.length);
-  const hasResponded = (id: number) => answers.some((answer) => answer.node === id);
+  const hasResponded = (id: number) => responses.some((response) => response.node === id);
   if (mayHaveLost && !replicas.every((id) => permanentlyLost.has(id) || hasResponded(id))) {
     return null;
   }
   return { longest, mayHaveLost };
 }
 
-/** How many replicas must have the tail before the seal, and which replicas count. */
+/** Returns how many replicas must have the tail before the seal, and which replicas count toward that number. */
 function copiesFor(
   decision: SealDecision,
   segment: { replicas: readonly number[]; permanentlyLost: ReadonlySet<number> },
 ): { copies: number; counts: (node: number) => boolean } {
   const needed = neededResponses(segment.replicas.length);
-  // Certain entries must be on as many disks as always, even if a node was given up. Otherwise their loss would be
-  // silent.
+  // If no loss is reported, require the usual number of copies even if a node was declared lost. Otherwise a later loss
+  // would go undetected.
   if (!decision.mayHaveLost) return { copies: needed, counts: () => true };
   const kept = segment.replicas.filter((id) => !segment.permanentlyLost.has(id));
-  // No more replicas can have it than are left. If none is left, the one with the records must do.
+  // Require at most the remaining replicas. If none remain, accept the replica that has the records.
   if (kept.length === 0) return { copies: 1, counts: () => true };
   return { copies: Math.min(needed, kept.length), counts: (node) => kept.includes(node) };
 }
 
-/** R − W + 1: this many replicas include one of every majority. */
+/** Returns R − W + 1, the smallest number of replicas that intersects every write quorum. */
 function neededResponses(replicas: number): number {
   return replicas - majorityOf(replicas) + 1;
 }
 
-/** Commits `beginSeal`: the old leader must stop. Returns false if the segment is sealed already. */
+/** Commits `beginSeal`, which stops the old leader. Returns false if the segment is already sealed. */
 async function begin(metadata: Metadata, target: SegmentTarget): Promise<boolean> {
   const partition = metadata.state.partitions.get(target.partition);
-  // A retry needs no further entry in Raft's log.
+  // A retry needs no new Raft entry.
   if (partition && segmentOf(partition, target.segment)?.isSealing) return true;
   try {
     await metadata.propose({ kind: "beginSeal", ...target });
@@ -223,13 +224,13 @@ async function begin(metadata: Metadata, target: SegmentTarget): Promise<boolean
   }
 }
 
-/** Asks all replicas at once. Waits for slow ones only as long as they are needed. */
+/** Fences all replicas concurrently. Waits only briefly for stragglers once a quorum has responded. */
 function fenceReplicas(
   parts: RecoveryParts,
   target: SegmentTarget,
   info: SegmentInfo,
-): Promise<Answer[]> {
-  const answers: Answer[] = [];
+): Promise<NodeFenceResponse[]> {
+  const responses: NodeFenceResponse[] = [];
   const { replicas } = info;
   const permanentlyLost = permanentlyLostReplicas(info, parts.metadata);
   let left = replicas.length;
@@ -237,20 +238,20 @@ function fenceReplicas(
     const finish = () => {
       limit.cancel();
       straggler?.cancel();
-      resolve([...answers]);
+      resolve([...responses]);
     };
     const limit = parts.timers.after(FENCE_TIMEOUT_MS, finish);
     let straggler: Timer | undefined;
     for (const node of replicas) {
-      parts.link.fence(node, target).then((answer) => {
-        answers.push({ node, ...answer });
+      parts.link.fence(node, target).then((response) => {
+        responses.push({ node, ...response });
         if (--left === 0) return finish();
-        const decision = decideSeal(answers, { replicas, permanentlyLost });
+        const decision = decideSeal(responses, { replicas, permanentlyLost });
         if (decision && !decision.mayHaveLost) {
           straggler ??= parts.timers.after(STRAGGLER_MS, () => finish());
         }
       }, (error) => {
-        parts.logger.log("debug", "a replica did not fence", {
+        parts.logger.log("debug", "failed to fence a replica", {
           ...target,
           node,
           reason: error.message,
@@ -262,29 +263,29 @@ function fenceReplicas(
 }
 
 /**
- * ⛔ All entries up to the sealed length are durable on R − W + 1 replicas before the seal. So a sealed entry survives
- * what a committed one survives. (A majority of the live replicas is not enough, since one that answered may have died
- * since: spec/DECISIONS.md, 8.)
+ * ⛔ Makes all records up to the sealed length durable on R − W + 1 replicas before the seal. A sealed record then
+ * survives the same failures as a committed one. A majority of the live replicas is not enough, because a replica may
+ * fail after it has responded.
  */
 async function copyTail(
   parts: RecoveryParts,
   target: SegmentTarget,
   found: {
-    answers: readonly Answer[];
-    longest: Answer;
+    responses: readonly NodeFenceResponse[];
+    longest: NodeFenceResponse;
     copies: number;
     counts: (node: number) => boolean;
   },
 ): Promise<void> {
-  const { answers, longest, copies, counts } = found;
-  const isEverywhere = answers.every(({ length }) => length === longest.length);
-  if (isEverywhere && answers.filter(({ node }) => counts(node)).length >= copies) return;
+  const { responses, longest, copies, counts } = found;
+  const isEverywhere = responses.every(({ length }) => length === longest.length);
+  if (isEverywhere && responses.filter(({ node }) => counts(node)).length >= copies) return;
   let holders = 0;
-  let reason: unknown = "too few replicas can take it";
-  // A replica that was down for long may have much to copy. If enough others are ready, it continues while the
-  // partition does.
+  let reason: unknown = "too few replicas are available";
+  // After a long outage, a replica may have a large backlog. If enough others are complete, it catches up in the
+  // background.
   await new Promise<void>((resolve) => {
-    const copying = answers.map(async ({ node, length }) => {
+    const copying = responses.map(async ({ node, length }) => {
       try {
         if (length < longest.length) {
           await parts.link.complete(node, target, { from: longest.node, end: longest.length });
@@ -298,7 +299,7 @@ async function copyTail(
   });
   if (holders >= copies) return;
   throw new UnavailableError(
-    `${target.partition}/${target.segment}: its tail could not be copied: ${reason}`,
+    `failed to copy the tail of ${target.partition}/${target.segment}: ${reason}`,
     { cause: reason },
   );
 }
@@ -306,16 +307,17 @@ async function copyTail(
 async function seal(
   parts: RecoveryParts,
   target: SegmentTarget,
-  decision: SealDecision & { answers: readonly Answer[] },
+  decision: SealDecision & { responses: readonly NodeFenceResponse[] },
 ): Promise<void> {
   const partition = parts.metadata.state.partitions.get(target.partition);
-  // The partition was deleted meanwhile. Another one may have its name by now.
+  // The partition may have been deleted, and possibly recreated under the same name.
   if (!partition || parts.metadata.state.isGone(target)) return;
   const next = parts.placeNext(partition);
   const { longest } = decision;
-  // ⛔ The cursor may stand behind messages that are lost now. Others get their offsets, and no `GET` would return those.
+  // ⛔ Clamp the cursor to the sealed end. The offsets of lost messages are reused, and `GET` would skip the new
+  // messages.
   const end = openSegmentOf(partition).baseOffset + longest.entries;
-  const cursor = newestCursor(decision.answers) ?? partition.cursor;
+  const cursor = newestCursor(decision.responses) ?? partition.cursor;
   const command = {
     kind: "sealSegment" as const,
     ...target,
@@ -326,8 +328,8 @@ async function seal(
     extraBytes: longest.extraBytes,
     cursor: Math.min(cursor, end),
     mayHaveLost: decision.mayHaveLost,
-    hasProducers: knows(decision, "hasProducers"),
-    hasQueues: knows(decision, "hasQueues"),
+    hasProducers: sealedFlag(decision, "hasProducers"),
+    hasQueues: sealedFlag(decision, "hasQueues"),
     listsFrom: listsFromAtEnd(decision, partition),
     ...transactionsAtEnd(decision, partition),
     nextLeader: next.leader,
@@ -345,52 +347,61 @@ async function seal(
   try {
     await parts.metadata.propose(command);
   } catch (error) {
-    if (!(error instanceof RejectedError)) throw error; // refused: another recovery was first
+    if (!(error instanceof RejectedError)) throw error; // a rejection means that another recovery won
   }
 }
 
 /**
- * The cursor of the longest replica that can read it. Longer replicas have all that shorter ones have, but their
- * last control record may be corrupt.
+ * Returns the cursor of the longest replica that can read it. A longer replica has all records of a shorter one, but
+ * its last control record may be corrupt.
  */
-function newestCursor(answers: readonly Answer[]): number | null {
-  const readable = answers.filter(({ cursor }) => cursor !== null);
+function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
+  const readable = responses.filter(({ cursor }) => cursor !== null);
   return readable.sort((a, b) => b.length - a.length)[0]?.cursor ?? null;
 }
 
 /**
- * Whether the sealed segment has a table of producers, or the queues. ⛔ If that were said of one without, the next leader would look for
- * them there, and forget those of the segments before. A replica that can't read its last control record only guesses.
+ * Whether the sealed segment contains producer or queue state. ⛔ After a false positive, the next leader would search
+ * this segment and lose the state in earlier ones. A replica that can't read its last control record only estimates the
+ * flag.
  */
-function knows(
-  { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
+function sealedFlag(
+  { responses, longest }: Pick<SealDecision, "longest"> & {
+    responses: readonly NodeFenceResponse[];
+  },
   what: "hasProducers" | "hasQueues",
 ): boolean {
-  const sure = answers.filter((answer) =>
-    answer.length === longest.length && (answer.cursor !== null || !answer[what])
+  const reliable = responses.filter((response) =>
+    response.length === longest.length && (response.cursor !== null || !response[what])
   );
-  return (sure.length > 0 ? sure : answers).some((answer) => answer[what]);
+  return (reliable.length > 0 ? reliable : responses).some((response) => response[what]);
 }
 
-/** ⛔ Only a replica of the sealed length knows which lists are in use. If none can read that, all may be. */
+/** ⛔ Only a replica of the sealed length records which delay lists are in use. If none is readable, assume all are. */
 function listsFromAtEnd(
-  { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
+  { responses, longest }: Pick<SealDecision, "longest"> & {
+    responses: readonly NodeFenceResponse[];
+  },
   partition: PartitionInfo,
 ): number | null {
-  const known = answers.find(({ cursor, length }) => length === longest.length && cursor !== null);
+  const known = responses.find(({ cursor, length }) =>
+    length === longest.length && cursor !== null
+  );
   return known ? known.listsFrom : partition.listsFrom ?? openSegmentOf(partition).number;
 }
 
 /**
- * What is undecided and aborted at the sealed length. ⛔ Only a replica of exactly that length knows: a shorter one may lack
- * the beginning of a transaction, and say that nothing is open. If none can read it, anything may be undecided until the
- * next leader has read the table.
+ * Returns the transaction state at the sealed length. ⛔ Only a replica of exactly that length is reliable: a shorter
+ * one may be missing the start of a transaction. If none is readable, all messages count as unstable until the next
+ * leader has loaded the producer table.
  */
 function transactionsAtEnd(
-  { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
+  { responses, longest }: Pick<SealDecision, "longest"> & {
+    responses: readonly NodeFenceResponse[];
+  },
   partition: PartitionInfo,
 ): { firstUnstableOffset: number | null; abortedFrom: number | null } {
-  const known = answers.find(({ length, transactions }) =>
+  const known = responses.find(({ length, transactions }) =>
     length === longest.length && transactions !== null
   );
   const first = partition.firstUnstableOffset ?? openSegmentOf(partition).baseOffset;

@@ -16,7 +16,7 @@ import {
   stateAfter,
 } from "../../../tests/helpers/metadata/mod.ts";
 
-function answer(node: number, length: number, isCertain = true) {
+function response(node: number, length: number, isCertain = true) {
   return {
     node,
     length,
@@ -32,43 +32,43 @@ function answer(node: number, length: number, isCertain = true) {
   };
 }
 
-/** Decides for replicas 1, 2 and 3, unless others are given. */
+/** Calls `decideSeal()`, by default for replicas 1, 2 and 3. */
 function judged(
-  answers: ReturnType<typeof answer>[],
+  responses: ReturnType<typeof response>[],
   { replicas = [1, 2, 3], declaredLost = [] }: { replicas?: number[]; declaredLost?: number[] } =
     {},
 ) {
-  return decideSeal(answers, { replicas, permanentlyLost: new Set(declaredLost) });
+  return decideSeal(responses, { replicas, permanentlyLost: new Set(declaredLost) });
 }
 
-Deno.test("decideSeal() takes the longest of R − W + 1 certain answers", () => {
-  assert.equal(judged([answer(1, 5)]), null);
-  const verdict = judged([answer(1, 5), answer(2, 7)])!;
+Deno.test("decideSeal() chooses the longest of R − W + 1 certain responses", () => {
+  assert.equal(judged([response(1, 5)]), null);
+  const verdict = judged([response(1, 5), response(2, 7)])!;
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, false]);
 });
 
-Deno.test("decideSeal() doesn't count uncertain answers, and reports a possible loss once all have answered", () => {
-  assert.equal(judged([answer(1, 5), answer(2, 9, false)]), null);
-  const verdict = judged([answer(1, 5), answer(2, 9, false), answer(3, 4, false)])!;
+Deno.test("decideSeal() doesn't count uncertain responses, and reports possible data loss once all have responded", () => {
+  assert.equal(judged([response(1, 5), response(2, 9, false)]), null);
+  const verdict = judged([response(1, 5), response(2, 9, false), response(3, 4, false)])!;
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, true]);
-  assert.equal(judged([answer(1, 5), answer(2, 9, false), answer(3, 6)])!.mayHaveLost, false);
+  assert.equal(judged([response(1, 5), response(2, 9, false), response(3, 6)])!.mayHaveLost, false);
 });
 
-Deno.test("decideSeal() doesn't wait for nodes that were given up, and reports a possible loss", () => {
-  const stuck = [answer(1, 5), answer(2, 9, false)];
+Deno.test("decideSeal() doesn't wait for nodes that were declared lost, and reports possible data loss", () => {
+  const stuck = [response(1, 5), response(2, 9, false)];
   const verdict = judged(stuck, { declaredLost: [3] })!;
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, true]);
-  assert.equal(judged([answer(1, 5)], { declaredLost: [3] }), null);
-  // With enough certain answers nothing is lost, and no node need be given up.
-  assert.equal(judged([answer(1, 5), answer(3, 5)], { declaredLost: [3] })!.mayHaveLost, false);
+  assert.equal(judged([response(1, 5)], { declaredLost: [3] }), null);
+  // With enough certain responses nothing is lost, and no node needs to be declared lost.
+  assert.equal(judged([response(1, 5), response(3, 5)], { declaredLost: [3] })!.mayHaveLost, false);
   assert.equal(judged([], { replicas: [1], declaredLost: [1] }), null);
 });
 
-Deno.test("decideSeal() waits for each node that was not given up", () => {
-  // Node 1 was given up, but answers. Node 2 wasn't given up, and may have more.
-  const answers = [answer(1, 5, false), answer(3, 5)];
-  assert.equal(judged(answers, { declaredLost: [1] }), null);
-  const verdict = judged([...answers, answer(2, 9, false)], { declaredLost: [1] })!;
+Deno.test("decideSeal() waits for every node that was not declared lost", () => {
+  // Node 1 was declared lost, but responds. Node 2 was not, and may have more records.
+  const responses = [response(1, 5, false), response(3, 5)];
+  assert.equal(judged(responses, { declaredLost: [1] }), null);
+  const verdict = judged([...responses, response(2, 9, false)], { declaredLost: [1] })!;
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, true]);
 });
 
@@ -79,14 +79,14 @@ Deno.test("decideSeal() never seals below what a majority acknowledged", () => {
   fc.assert(fc.property(replicas, lengths, answering, (size, all, isAnswering) => {
     const held = all.slice(0, size);
     const acknowledged = [...held].sort((a, b) => b - a)[majorityOf(size) - 1]!;
-    const answers = held.flatMap((length, i) => isAnswering[i] ? [answer(i, length)] : []);
-    const verdict = judged(answers, { replicas: held.map((_, i) => i) });
-    if (verdict === null) assert.ok(answers.length < size - majorityOf(size) + 1);
+    const responses = held.flatMap((length, i) => isAnswering[i] ? [response(i, length)] : []);
+    const verdict = judged(responses, { replicas: held.map((_, i) => i) });
+    if (verdict === null) assert.ok(responses.length < size - majorityOf(size) + 1);
     else assert.ok(verdict.longest.length >= acknowledged);
   }));
 });
 
-/** Metadata without Raft: commands apply at once. */
+/** Metadata without Raft, which applies commands immediately. */
 function metadataWith(replicas: number[]) {
   const state = stateAfter(
     [1, 2, 3].map((id) => registration(id, { nodeEpoch: `epoch ${id}` })),
@@ -121,7 +121,7 @@ Deno.test("recoverSegment() begins, fences, copies the missing tail, and only th
     fence: (node) => {
       steps.push(`fence ${node}, sealing: ${state.partitions.get("t")!.segments[0]!.isSealing}`);
       if (node === 1) return Promise.reject(new Error("it is dead"));
-      return Promise.resolve(answer(node, lengths.get(node)!) as FenceResponse);
+      return Promise.resolve(response(node, lengths.get(node)!) as FenceResponse);
     },
     complete: (node, _target, { from, end }) => {
       steps.push(`copy ${from} → ${node} up to ${end}`);
@@ -144,51 +144,53 @@ Deno.test("recoverSegment() begins, fences, copies the missing tail, and only th
   assert.deepEqual([sealed!.count, sealed!.length, next!.leader], [6, 6, 2]);
 });
 
-Deno.test("recoverSegment() seals nothing while too few replicas answer, and works when they do", async () => {
+Deno.test("recoverSegment() doesn't seal until enough replicas respond", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
   let isBack = false;
   const link: RecoveryLink = {
     fence: (node) =>
       node === 3 || (isBack && node === 2)
-        ? Promise.resolve(answer(node, 2) as FenceResponse)
+        ? Promise.resolve(response(node, 2) as FenceResponse)
         : Promise.reject(new Error("it is dead")),
     complete: () => Promise.resolve(),
   };
-  await assert.rejects(recoveryOf(metadata, link, clock), /1 of 3 replicas answered/);
+  await assert.rejects(recoveryOf(metadata, link, clock), /1 of 3 replicas responded/);
   assert.equal(state.partitions.get("t")!.segments.length, 1);
   isBack = true;
   await recoveryOf(metadata, link, clock);
   assert.equal(state.partitions.get("t")!.segments[0]!.count, 2);
 });
 
-Deno.test("recoverSegment() doesn't seal if too few replicas can take the tail", async () => {
+Deno.test("recoverSegment() doesn't seal if too few replicas can store the tail", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   let isAlive = false;
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, node) as FenceResponse),
+    fence: (node) => Promise.resolve(response(node, node) as FenceResponse),
     complete: () => isAlive ? Promise.resolve() : Promise.reject(new Error("it has died since")),
   };
-  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /tail could not be copied/);
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
   assert.equal(state.partitions.get("t")!.segments.length, 1);
   isAlive = true;
   await recoveryOf(metadata, link, new SimClock());
   assert.equal(state.partitions.get("t")!.segments[0]!.count, 3);
 });
 
-Deno.test("recoverSegment() does without a tail that is corrupt, if the others are certain", async () => {
+Deno.test("recoverSegment() discards a corrupt tail if the other replicas are certain", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
-  // Nobody else has what node 1 had written last, and it can't be read there any more.
+  // Only node 1 has its last records, and they are unreadable.
   let isTwoCertain = false;
   const link: RecoveryLink = {
     fence: (node) => {
       const isCertain = node === 3 || (node === 2 && isTwoCertain);
-      return Promise.resolve(answer(node, node === 1 ? 10 : 6 + node, isCertain) as FenceResponse);
+      return Promise.resolve(
+        response(node, node === 1 ? 10 : 6 + node, isCertain) as FenceResponse,
+      );
     },
     complete: (_node, _target, { from }) =>
       from === 1 ? Promise.reject(new RemoteCorruptionError("a frame")) : Promise.resolve(),
   };
-  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /tail could not be copied/);
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
   assert.equal(state.partitions.get("t")!.segments.length, 1);
   isTwoCertain = true;
   await recoveryOf(metadata, link, new SimClock());
@@ -196,12 +198,12 @@ Deno.test("recoverSegment() does without a tail that is corrupt, if the others a
   assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [9, false]);
 });
 
-Deno.test("recoverSegment() waits only for the copies that are needed", async () => {
+Deno.test("recoverSegment() waits only for the required copies", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
-  // Node 3 was down for long, and has much to copy.
+  // Node 3 had a long outage, and has a large backlog.
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, node === 3 ? 0 : 5) as FenceResponse),
+    fence: (node) => Promise.resolve(response(node, node === 3 ? 0 : 5) as FenceResponse),
     complete: () => new Promise(() => {}),
   };
   recoveryOf(metadata, link, clock);
@@ -209,21 +211,21 @@ Deno.test("recoverSegment() waits only for the copies that are needed", async ()
   assert.deepEqual(state.partitions.get("t")!.segments.map(({ count }) => count), [5, null]);
 });
 
-Deno.test("recoverSegment() needs as many copies as always, even if nodes were given up", async () => {
+Deno.test("recoverSegment() requires the usual number of copies even if nodes were declared lost", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   for (const id of [1, 2]) state.declaredLost.add(id);
-  // Node 1 returned, with an entry that node 2 had acknowledged too.
+  // Node 1 has returned, with a message that node 2 had also acknowledged.
   let isOneThere = true;
   const link: RecoveryLink = {
     fence: (node) => {
       if (node === 2 || (node === 1 && !isOneThere)) return Promise.reject(new Error("it is dead"));
-      return Promise.resolve(answer(node, node === 1 ? 10 : 9) as FenceResponse);
+      return Promise.resolve(response(node, node === 1 ? 10 : 9) as FenceResponse);
     },
     complete: () => Promise.reject(new Error("the disk is full")),
   };
   await assert.rejects(
     recoveryOf(metadata, link, new SimClock()),
-    /copied: Error: the disk is full/,
+    /copy the tail of .*: Error: the disk is full/,
   );
   assert.equal(state.partitions.get("t")!.segments.length, 1);
   isOneThere = false;
@@ -233,45 +235,45 @@ Deno.test("recoverSegment() needs as many copies as always, even if nodes were g
   assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [9, true]);
 });
 
-Deno.test("recoverSegment() doesn't count a given-up node's copy if fewer copies are enough", async () => {
+Deno.test("recoverSegment() doesn't count a lost node's copy if fewer copies are required", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   for (const id of [1, 2]) state.declaredLost.add(id);
   let isRefused = true;
   const link: RecoveryLink = {
     fence: (node) => {
       if (node === 2) return Promise.reject(new Error("it is dead"));
-      return Promise.resolve(answer(node, node === 1 ? 10 : 9, false) as FenceResponse);
+      return Promise.resolve(response(node, node === 1 ? 10 : 9, false) as FenceResponse);
     },
     complete: () => isRefused ? Promise.reject(new Error("the disk is full")) : Promise.resolve(),
   };
-  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /tail could not be copied/);
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
   isRefused = false;
   await recoveryOf(metadata, link, new SimClock());
   const [sealed] = state.partitions.get("t")!.segments;
   assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [10, true]);
 });
 
-Deno.test("recoverSegment() takes the newest cursor that any replica can read", async () => {
+Deno.test("recoverSegment() uses the newest cursor that any replica can read", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const cursors = new Map([[1, 1], [2, 2]]);
   const link: RecoveryLink = {
     fence: (node) =>
-      Promise.resolve({ ...answer(node, node + 5), cursor: cursors.get(node) ?? null }),
+      Promise.resolve({ ...response(node, node + 5), cursor: cursors.get(node) ?? null }),
     complete: () => Promise.resolve(),
   };
   await recoveryOf(metadata, link, new SimClock());
   assert.equal(state.partitions.get("t")!.cursor, 2);
 });
 
-// 1. A client deletes all ten messages. So the shared cursor is at 10.
-// 2. The power fails on all nodes, and eight messages are lost that were not synced.
-// 3. The next messages get the offsets from 2 on. If the cursor stayed at 10, no GET would return eight of them.
-Deno.test("recoverSegment() puts no cursor behind the messages that are left", async () => {
+// 1. A client deletes all ten messages, so the shared cursor is at 10.
+// 2. All nodes lose power, and eight unsynced messages are lost.
+// 3. New messages get offsets starting at 2. If the cursor stayed at 10, GET would skip eight of them.
+Deno.test("recoverSegment() clamps the cursor to the surviving messages", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const trim = { kind: "trimPartition" as const, partition: "t", firstSegment: 1, firstOffset: 10 };
   state.apply(trim, []);
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, 2, false)),
+    fence: (node) => Promise.resolve(response(node, 2, false)),
     complete: () => Promise.resolve(),
   };
   await recoveryOf(metadata, link, new SimClock());
@@ -280,18 +282,18 @@ Deno.test("recoverSegment() puts no cursor behind the messages that are left", a
   assert.equal(cursor, 2);
 });
 
-Deno.test("recoverSegment() asks a replica that can read it whether the segment knows producers", async () => {
+Deno.test("recoverSegment() determines hasProducers from a replica with a readable control record", async () => {
   for (const isKnown of [false, true]) {
     const { metadata, state } = metadataWith([1, 2, 3]);
-    // Node 1 can't read its last control record, so it doesn't know. Node 3 lacks that record.
+    // Node 1 can't read its last control record, and node 3 is missing that record.
     const cursor = 1;
-    const answers = new Map([
+    const responses = new Map([
       [1, { cursor: null, hasProducers: true }],
       [2, { cursor, hasProducers: isKnown }],
       [3, { cursor, hasProducers: false, length: 4 }],
     ]);
     const link: RecoveryLink = {
-      fence: (node) => Promise.resolve({ ...answer(node, 5), ...answers.get(node)! }),
+      fence: (node) => Promise.resolve({ ...response(node, 5), ...responses.get(node)! }),
       complete: () => Promise.resolve(),
     };
     await recoveryOf(metadata, link, new SimClock());
@@ -299,19 +301,19 @@ Deno.test("recoverSegment() asks a replica that can read it whether the segment 
   }
 });
 
-Deno.test("recoverSegment() takes what is undecided only from a replica of the sealed length", async () => {
+Deno.test("recoverSegment() uses the transaction state only from a replica of the sealed length", async () => {
   const known = { firstUnstableOffset: 4, abortedFrom: null, abortsAt: null };
   for (const transactions of [known, null]) {
     const { metadata, state } = metadataWith([1, 2, 3]);
-    // Node 1 lacks the beginning of the transaction, and node 2 can't read it.
-    const answers = new Map<number, Partial<FenceResponse>>([
+    // Node 1 is missing the transaction's begin record, and node 2 can't read it.
+    const responses = new Map<number, Partial<FenceResponse>>([
       [1, { length: 3, cursor: 0, transactions: { ...known, firstUnstableOffset: null } }],
       [2, {}],
       [3, { cursor: transactions && 0, transactions }],
     ]);
     const link: RecoveryLink = {
       fence: (node) =>
-        Promise.resolve({ ...answer(node, 5), hasProducers: true, ...answers.get(node) }),
+        Promise.resolve({ ...response(node, 5), hasProducers: true, ...responses.get(node) }),
       complete: () => Promise.resolve(),
     };
     await recoveryOf(metadata, link, new SimClock());
@@ -323,11 +325,11 @@ Deno.test("recoverSegment() takes what is undecided only from a replica of the s
   }
 });
 
-Deno.test("recoverSegment() changes nothing if another recovery was first", async () => {
+Deno.test("recoverSegment() changes nothing if another recovery sealed the segment first", async () => {
   const { metadata, state, applied } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, 3) as FenceResponse),
+    fence: (node) => Promise.resolve(response(node, 3) as FenceResponse),
     complete: () => Promise.resolve(),
   };
   await Promise.all([recoveryOf(metadata, link, clock), recoveryOf(metadata, link, clock)]);
@@ -360,7 +362,7 @@ Deno.test("recoverSegment() seals a segment whose only node had just been remove
   assert.deepEqual(segments.map(({ count, leader }) => [count, leader]), [[5, 1], [null, 2]]);
 });
 
-Deno.test("recoverSegment() doesn't wait for nodes that were removed before they were given the segment", async () => {
+Deno.test("recoverSegment() doesn't wait for nodes that were removed before the segment was assigned", async () => {
   const { metadata, state } = metadataWith([1]);
   const options = { timeoutMs: 0 };
   for (const id of [2, 3]) {
@@ -373,7 +375,7 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before they
   const link: RecoveryLink = {
     fence: (node) => {
       if (node !== 1) return Promise.reject(new Error("it has left"));
-      return Promise.resolve(answer(1, 4) as FenceResponse);
+      return Promise.resolve(response(1, 4) as FenceResponse);
     },
     complete: () => Promise.reject(new Error("it has left")),
   };
@@ -384,10 +386,10 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before they
   assert.deepEqual(state.partitions.get("t")!.segments.map(({ count }) => count), [5, 4, null]);
 });
 
-Deno.test("recoverSegment() leaves a partition alone that was deleted and created again meanwhile", async () => {
+Deno.test("recoverSegment() ignores a partition that was concurrently deleted and recreated", async () => {
   const { metadata, applied } = metadataWith([1, 2, 3]);
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, node) as FenceResponse),
+    fence: (node) => Promise.resolve(response(node, node) as FenceResponse),
     complete: async (node) => {
       if (node !== 2) return;
       const options = { timeoutMs: 0 };
@@ -400,7 +402,7 @@ Deno.test("recoverSegment() leaves a partition alone that was deleted and create
   assert.deepEqual(kinds, ["createTopic", "beginSeal", "deleteTopic", "createTopic"]);
 });
 
-Deno.test("needsRecovery() is true if the leader is gone or was restarted", () => {
+Deno.test("needsRecovery() is true if the leader is down or has restarted", () => {
   const open = metadataWith([1, 2, 3]).state.partitions.get("t")!.segments[0]!;
   const info = {
     id: 1,

@@ -1,6 +1,6 @@
 /**
- * Logs what happens to segments: a few events one by one, many of them as a number and an example. When something
- * happens to thousands of partitions at the same time, a line for each would cost more than the rest.
+ * Logs segment events individually, or as a count and one example if there are many. If an event affects thousands of
+ * partitions, a line for each would cost more than handling the event.
  *
  * @module
  */
@@ -8,24 +8,24 @@
 import type { Clock, LogFields, Logger, LogLevel, Timer } from "../../../world/mod.ts";
 import type { SegmentTarget } from "./segment_name.ts";
 
-/** More lines of one kind at a time become one. */
+/** Maximum number of individual lines per kind and interval. More are aggregated into one line. */
 const LINES_MAX = 8;
-/** What happens within this time is logged together, milliseconds. */
+/** The aggregation interval, in milliseconds. */
 const BATCH_INTERVAL_MS = 100;
 
-/** A log line for one segment, and for many. */
+/** The log messages for one segment and for many. */
 export interface AggregatedText {
   level: LogLevel;
   one: string;
   many: string;
 }
 
-/** Collects what happens for a short time, by kind. */
+/** Buffers events by kind for a short interval, and then logs them. */
 export class AggregatedLog<Kind extends string> {
   readonly #clock: Pick<Clock, "after">;
   readonly #logger: Logger;
   readonly #texts: Readonly<Record<Kind, AggregatedText>>;
-  /** The first events of each kind, and how many there were. */
+  /** For each kind: the first events, and the total count. */
   readonly #waiting: Map<Kind, { events: LogFields[]; count: number }> = new Map();
   #timer: Timer | null = null;
 
@@ -45,7 +45,7 @@ export class AggregatedLog<Kind extends string> {
     this.#timer ??= this.#clock.after(BATCH_INTERVAL_MS, () => this.flush());
   }
 
-  /** Logs at once what was collected. */
+  /** Logs the buffered events immediately. */
   flush(): void {
     this.#timer?.cancel();
     this.#timer = null;

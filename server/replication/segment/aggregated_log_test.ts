@@ -3,7 +3,7 @@ import type { LogFields, Logger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { AggregatedLog } from "./aggregated_log.ts";
 
-Deno.test("AggregatedLog logs a few events one by one, and many as one line", async () => {
+Deno.test("AggregatedLog logs a few events individually, and many as one line", async () => {
   const clock = new SimClock();
   const lines: [string, LogFields | undefined][] = [];
   const logger = {

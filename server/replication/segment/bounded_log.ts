@@ -1,14 +1,16 @@
 /**
- * The one way to read a sealed segment, or the committed part of an open one (spec/DECISIONS.md, 80).
+ * The only interface for reading a sealed segment, or the committed part of an open one
+ * (docs/internals/replication.md).
  *
- * ⛔ A replica's own end says nothing about the segment. A replica that isn't fenced can grow at any moment:
+ * ⛔ A replica's log end doesn't determine the segment's end. An unfenced replica can grow at any time:
  *
- * 1. The leader finds no majority for a batch, and seals the segment before it.
- * 2. The next leader asks a replica for the producers. That replica has exactly the sealed length.
- * 3. The batch arrives there during the read, and enters the table of producers.
- * 4. The producer's retry counts as a duplicate. It is acknowledged, and stored nowhere.
+ * 1. A batch doesn't reach a write quorum, and the leader seals the segment before that batch.
+ * 2. The next leader requests the producer state from a replica, which has exactly the sealed length.
+ * 3. The batch arrives at that replica during the read, and is added to the producer table.
+ * 4. The producer's retry is treated as a duplicate. It is acknowledged, but never stored.
  *
- * So every reader names its bound first, and gets nothing beyond it. The house rule `bounded-log-reads` checks that.
+ * Every read therefore specifies its bound first, and returns nothing beyond it. The lint rule `bounded-log-reads`
+ * enforces this.
  *
  * @module
  */
@@ -30,49 +32,49 @@ export type LogSource =
   & Partial<Pick<Log, "locate">>;
 
 /**
- * The records of a log before a fixed position. Each method fails with an {@link UnavailableError} if the source can't
- * serve the call now, so that the caller asks another replica. Errors of the source, such as corruption, pass through.
+ * A view of a log's records before a fixed position. Each method throws {@link UnavailableError} if the source can't
+ * serve it now, so that the caller tries another replica. Errors from the source, such as corruption, propagate.
  */
 export class BoundedLog {
-  /** Number of positions: the sealed length, or a committed position. */
+  /** The bound: the sealed length, or a committed position. */
   readonly length: number;
   readonly #source: LogSource;
 
-  /** @param source It may be shorter or longer than `length`. `undefined`: this node has no replica. */
+  /** @param source The log, which may be shorter or longer than `length`. `undefined` if there is no local replica. */
   constructor(source: LogSource | undefined, length: number) {
-    if (source === undefined) throw new UnavailableError("this node has no replica of the segment");
+    if (source === undefined) throw new UnavailableError("no local replica of the segment");
     this.#source = source;
     this.length = length;
   }
 
-  /** Reads at least one record. `position` is the start of a record before the bound. */
+  /** Reads at least one record. `position` must be the start of a record before the bound. */
   async readAt(position: number, limits: ReadLimits): Promise<ReadResult> {
     this.#mustHave(position);
     const maxRecords = Math.min(limits.maxRecords ?? Infinity, this.length - position);
     const read = () => this.#source.read(position, { ...limits, maxRecords });
     let result = await read();
-    // Other replicas may have committed the record before this one has written it.
+    // The record may be committed on other replicas before it is written locally.
     if (result.count === 0) result = await this.#source.sync().then(read);
     const isInside = result.firstPosition === position && position + result.count <= this.length;
     if (result.count === 0 || !isInside) throw this.#lacks(position);
     return result;
   }
 
-  /** The same for another replica: the result ends where an append ended. It has about `maxBytes`. */
+  /** Reads about `maxBytes` for another replica. The result ends at an append boundary. */
   readAppendsAt(position: number, maxBytes: number): Promise<RecordBatch> {
     const bounded = { read: (at: number, limits: ReadLimits) => this.readAt(at, limits) };
     return readWholeBatches(bounded, position, { maxBytes, maxRecords: this.length - position });
   }
 
-  /** Says where the records from `position` on are on the disk. `null`: only {@link readAt} can get them. */
+  /** Returns the disk location of the records from `position` on, or `null` if only {@link readAt} can read them. */
   async locateAt(position: number): Promise<LocatedFrames | null> {
     this.#mustHave(position);
     return await this.#source.locate?.(position, this.length) ?? null;
   }
 
   /**
-   * Returns the payload of the last control record before the bound; `null`: there is none. A log knows only its own last
-   * one, so a replica of another length can't answer.
+   * Returns the payload of the last control record before the bound, or `null` if there is none. A log indexes only its
+   * last control record, so the replica must end exactly at the bound.
    */
   async readLastControl(): Promise<Uint8Array | null> {
     const source = this.#source;
@@ -81,7 +83,7 @@ export class BoundedLog {
       const last = await source.lastControl();
       if (last === null || last.position < this.length) return last && last.payload;
     }
-    throw new UnavailableError(`this node's replica doesn't end at ${this.length} yet`);
+    throw new UnavailableError(`the local replica isn't aligned with length ${this.length} yet`);
   }
 
   #mustHave(position: number): void {
@@ -95,30 +97,30 @@ export class BoundedLog {
   }
 }
 
-/** Whole records without control records. */
+/** Complete log records, without control records. */
 export interface BoundedMessages {
   bytes: Uint8Array;
   /** Number of offsets. */
   count: number;
-  /** Offset in the segment of the first message. Before the requested one if that is inside a batch. */
+  /** Segment-relative offset of the first message. It is lower than the requested offset if that is inside a batch. */
   firstOffset: number;
 }
 
-/** What {@link readMessagesBefore} reads. Offsets count from the start of the segment. */
+/** The range that {@link readMessagesBefore} reads. Offsets are relative to the segment. */
 export interface MessageRange {
   readonly offset: number;
   /** The bound: the sealed count, or a committed offset. */
   readonly end: number;
   readonly limits: ReadLimits;
-  /** Copies the bytes of a source that shares them. Control records are removed in place. */
+  /** Required for a source with shared buffers, because control records are removed in place. */
   readonly copy?: (shared: Uint8Array) => Uint8Array;
 }
 
 /**
- * Reads by offset, as consumers do. The result has no record that starts at or after `end`. It is empty if the record at
+ * Reads by offset, for consumers. The result has no record that starts at or after `end`. It is empty if the record at
  * `offset` isn't written yet.
  *
- * `isCutShort`: see {@link ReadResult}.
+ * For `isCutShort`, see {@link ReadResult}.
  *
  * @throws {OutOfRangeError | CorruptionError | UnavailableError}
  */
@@ -133,8 +135,8 @@ export async function readMessagesBefore(
 }
 
 /**
- * What a read brought, without control records and without records from offset `end` on. The first record with messages
- * is there in any case. The bytes are moved together, without new memory.
+ * Removes control records, and records at or after offset `end`, from a read result. The first record with messages is
+ * always retained. The bytes are compacted in place.
  */
 function messagesIn(read: ReadResult, end: number): BoundedMessages {
   const { bytes, firstOffset } = read;
@@ -142,7 +144,7 @@ function messagesIn(read: ReadResult, end: number): BoundedMessages {
   if (isAll) return { bytes, count: read.count, firstOffset };
   const reader = new RecordReader(bytes);
   let count = 0, length = 0;
-  /** Records that are to be moved together: `bytes[start, runEnd)`. */
+  /** The current run of records to move: `bytes[start, runEnd)`. */
   let start = 0, runEnd = 0;
   const move = () => {
     if (start !== length) bytes.copyWithin(length, start, runEnd);

@@ -33,7 +33,7 @@ async function sealedReplica(): Promise<{ clock: SimClock; log: Log }> {
   return { clock, log };
 }
 
-/** Makes records that the seal has cut off arrive after each check of the reader, just before the log serves its call. */
+/** Delivers records beyond the seal after each bounds check, just before the log serves the read. */
 function withLateAppends(log: Log): Log {
   const arrive = async () => {
     await log.append(batchRecord("late"));
@@ -59,16 +59,16 @@ Deno.test("BoundedLog returns no record that arrives during a read", async () =>
   await assert.rejects(clock.settle(bounded.locateAt(3)), UnavailableError);
 });
 
-Deno.test("BoundedLog.readLastControl() refuses a control record that arrives during the read", async () => {
+Deno.test("BoundedLog.readLastControl() rejects a control record that arrives during the read", async () => {
   const { clock, log } = await sealedReplica();
   const lastControlOf = (source: Log, length: number) =>
     clock.settle(new BoundedLog(source, length).readLastControl());
   assert.deepEqual(await lastControlOf(log, 3), Uint8Array.of(1));
-  await assert.rejects(lastControlOf(log, 4), /doesn't end at 4/);
-  await assert.rejects(lastControlOf(withLateAppends(log), 3), /doesn't end at 3/);
+  await assert.rejects(lastControlOf(log, 4), /isn't aligned with length 4/);
+  await assert.rejects(lastControlOf(withLateAppends(log), 3), /isn't aligned with length 3/);
 });
 
-Deno.test("BoundedLog waits for a record that isn't written yet, and refuses a missing one", async () => {
+Deno.test("BoundedLog waits for a record that isn't written yet, and fails for a missing one", async () => {
   const { clock, log } = await sealedReplica();
   log.append(batchRecord("c"));
   const bounded = new BoundedLog(log, 5);

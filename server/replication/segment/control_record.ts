@@ -1,24 +1,24 @@
 /**
- * Control records: the records in a segment's log that are not messages. The last one alone says where the shared
- * cursor is, what is undecided, and where to find what is known of producers and queues.
+ * Control records: the log records of a segment that are not messages. The last one is sufficient to find the shared
+ * cursor, the first unstable offset, and the positions of the producer and queue state.
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | kind: 1 cursor; 2 cursor and producers; 3 a transaction begins; 4 a transaction has ended; 5 queues; 6 a part of a queue's list; 7 changes of queues |
- * | 8 | the shared cursor: offset of the entry that the next `GET` returns. Kind 1 ends here |
- * | 8 | 1 + position of the last record with a table of producers; 0: none. It may be this one |
- * | 8 | the same for the last record of kind 5 or 7 |
- * | 4 | if that isn't 0: the oldest segment with a list that it names; 0: none |
- * | 8 | by how much the control records before this one are longer than records of kind 1, bytes |
+ * | 1 | kind: 1 cursor; 2 cursor and producers; 3 transaction begin; 4 transaction end; 5 queue snapshot; 6 delay list part; 7 queue changes |
+ * | 8 | shared cursor: offset of the message that the next `GET` returns. Kind 1 ends here |
+ * | 8 | 1 + position of the last record with a producer table, which may be this record; 0 if none |
+ * | 8 | 1 + position of the last record of kind 5 or 7; 0 if none |
+ * | 4 | only if the previous field isn't 0: the oldest segment with a delay list that it references; 0 if none |
+ * | 8 | total bytes by which the earlier control records exceed the size of kind 1 |
  * | 1… | {@link transactionSummary} |
- * | … | kind 2, if the position is its own: the table (`producer_table.ts`) |
+ * | … | kind 2, if the table position is this record's: the producer table (`producer_table.ts`) |
  * | … | kind 5: a snapshot of the queues (`queues/queue_record.ts`) |
- * | 8, … | kind 7: position of the record of kind 5 or 7 before it, and the changes since that one |
+ * | 8, … | kind 7: position of the previous record of kind 5 or 7, and the changes since that record |
  * | … | kind 6: the part (`queues/delay_list_part.ts`) |
- * | 8, 4, 8 | kinds 3, 4: producer id, epoch, the transaction's number |
- * | 1… | kinds 3, 4: whether it aborts messages, and then an {@link abortList} |
+ * | 8, 4, 8 | kinds 3, 4: producer id, producer epoch, transaction number |
+ * | 1… | kinds 3, 4: a flag for whether it aborts messages, and if so an {@link abortList} |
  *
- * Later kinds begin like kind 2. So this version can recover a segment that a later one wrote.
+ * Future kinds must have the same header as kind 2, so that this version can recover a segment that a newer one wrote.
  *
  * @module
  */
@@ -48,31 +48,31 @@ const KIND_QUEUES = 5;
 const KIND_LIST_PART = 6;
 const KIND_QUEUE_CHANGES = 7;
 
-/** What readers must know of transactions, at some place in a segment. Offsets are those of the partition. */
+/** The transaction state that reads need, at one position in a segment. Offsets are partition offsets. */
 export interface TransactionSummary {
-  /** First offset of the oldest open transaction; `null`: none is open. */
+  /** First offset of the oldest open transaction, or `null` if none is open. */
   readonly firstUnstableOffset: number | null;
-  /** First offset of the oldest transaction that was aborted in this segment; `null`: none was. */
+  /** First offset of the oldest transaction that was aborted in this segment, or `null` if there is none. */
   readonly abortedFrom: number | null;
   /** Position of the last record with an {@link AbortList}. */
   readonly abortsAt: number | null;
 }
 
-/** Nothing is open, and nothing was aborted. */
+/** The state with no open or aborted transactions. */
 export const NO_TRANSACTIONS: TransactionSummary = {
   firstUnstableOffset: null,
   abortedFrom: null,
   abortsAt: null,
 };
 
-/** What the partition's open segment begins with. */
+/** Returns the initial transaction state of the partition's open segment. */
 export function inheritedTransactions({ firstUnstableOffset }: PartitionInfo): TransactionSummary {
   return firstUnstableOffset === null
     ? NO_TRANSACTIONS
     : { ...NO_TRANSACTIONS, firstUnstableOffset };
 }
 
-/** One byte where there are no transactions. */
+/** Encodes a {@link TransactionSummary}. It uses one byte if there are no transactions. */
 export const transactionSummary: Field<TransactionSummary> = mapped(
   orNull(struct<TransactionSummary>({
     firstUnstableOffset: orNull(u64),
@@ -86,30 +86,30 @@ export const transactionSummary: Field<TransactionSummary> = mapped(
   },
 );
 
-/** A producer's transactional batches between these offsets are aborted. */
+/** An offset range in which a producer's transactional batches are aborted. */
 export interface AbortedRange {
   readonly producerId: bigint;
   readonly first: number;
-  /** The offset of the marker. */
+  /** Offset of the abort marker. */
   readonly last: number;
 }
 
-/** Some transactions that were aborted in a segment, in the order of their markers. */
+/** Part of a segment's aborted transactions, in the order of their markers. */
 export interface AbortList {
   readonly ranges: readonly AbortedRange[];
-  /** Position of the record with those before them; `null`: there are none. */
+  /** Position of the record with the previous list, or `null` if there is none. */
   readonly beforeAt: number | null;
 }
 
-/** In a record, or in a reply to another node. */
+/** Encodes an {@link AbortList} in control records and RPC responses. */
 export const abortList: Field<AbortList> = struct<AbortList>({
   ranges: list(struct<AbortedRange>({ producerId: bigU64, first: u64, last: u64 })),
   beforeAt: orNull(u64),
 });
 
-/** What a record of kind 3 or 4 says of its transaction. */
+/** The transaction fields of a record of kind 3 or 4. */
 export interface TransactionStep extends ProducerTransaction {
-  /** It begins with the batch behind the record. Otherwise it has ended. */
+  /** True if the transaction begins with the batch after this record, and false if it ends. */
   readonly isBegin: boolean;
   readonly aborts: AbortList | null;
 }
@@ -121,23 +121,23 @@ const STEP = struct<Omit<TransactionStep, "isBegin">>({
   aborts: orNull(abortList),
 });
 
-/** What a control record says. */
+/** The state in a control record. */
 export interface Control {
-  /** Offset of the entry that the next `GET` returns. */
+  /** Offset of the message that the next `GET` returns. */
   readonly cursor: number;
-  /** Position of the last record with a table of producers. `null`: the segment has none so far. */
+  /** Position of the last record with a producer table, or `null` if the segment has none yet. */
   readonly tableAt: number | null;
-  /** The same for the last record with the queues. */
+  /** Position of the last queue state record, or `null` if the segment has none yet. */
   readonly queuesAt: number | null;
-  /** The oldest segment with a list that this record with the queues names; `null`: it names none. */
+  /** The oldest segment with a delay list that the queue state references, or `null` if there is none. */
   readonly listsFrom: number | null;
-  /** By how much the control records up to this one are longer than {@link CURSOR_RECORD_BYTES} each. */
+  /** Total bytes by which the control records up to this one exceed {@link CURSOR_RECORD_BYTES} each. */
   readonly extraBytes: number;
-  /** Until the segment has a table, it is as at the end of the segment before. */
+  /** The transaction state. It is inherited from the previous segment until this segment has a producer table. */
   readonly transactions: TransactionSummary;
 }
 
-/** The control records of a segment that has none. */
+/** The state of a segment without control records. */
 export const NO_CONTROL: Control = {
   cursor: 0,
   tableAt: null,
@@ -150,14 +150,14 @@ export const NO_CONTROL: Control = {
 /** Payload bytes of a record of kind 1. */
 export const CURSOR_RECORD_BYTES = 9;
 
-/** The bytes of the record that follows `before` and says that the shared cursor is at `offset`. */
+/** Encodes a record that moves the shared cursor to `offset`. `before` is the previous control state. */
 export function encodeMove(before: Control, offset: number): Uint8Array {
   return before.tableAt === null && before.queuesAt === null
     ? new ByteWriter(CURSOR_RECORD_BYTES).u8(KIND_CURSOR).u64(offset).view
     : beginRecord(KIND_PRODUCERS, { ...before, cursor: offset }).view;
 }
 
-/** The bytes of the record that follows `before`, at `position`, and has a table of producers. */
+/** Encodes a record at `position` with a snapshot of the producer table. `before` is the previous control state. */
 export function encodeTable(
   before: Control,
   { table, position, nowMs }: { table: ProducerTable; position: number; nowMs: number },
@@ -168,7 +168,7 @@ export function encodeTable(
   return writer.view;
 }
 
-/** The bytes of the record that follows `before`, in a segment with a table. `transactions`: as they are after the step. */
+/** Encodes a transaction's begin or end, in a segment with a producer table. `transactions` is the resulting state. */
 export function encodeStep(
   before: Control,
   { step, transactions }: { step: TransactionStep; transactions: TransactionSummary },
@@ -178,17 +178,17 @@ export function encodeStep(
   return writer.view;
 }
 
-/** The lists of a record with the queues. */
+/** The delay lists that a queue state record references. */
 export interface NamedLists {
-  /** Those of the lists that are new. */
+  /** The parts of the new lists. */
   readonly parts: readonly Uint8Array[];
   /** See {@link Control}. */
   readonly listsFrom: number | null;
-  /** Whether the record has only the changes since the segment's last record of the queues. Default: it is a snapshot. */
+  /** Whether the record has only the changes since the segment's last queue state record. Default: a snapshot. */
   readonly isChange?: boolean;
 }
 
-/** The bytes of the records that follow `before`, from `position` on: the parts, and then the queues. */
+/** Encodes the delay list parts and then the queue state, as records starting at `position`. */
 export function encodeQueuesRecords(
   before: Control,
   { isChange, listsFrom, parts, position, queues }: NamedLists & {
@@ -209,7 +209,7 @@ export function encodeQueuesRecords(
 }
 
 /**
- * Returns the content of a record of kind 5, 6 or 7, and the position of the record that it continues, if any.
+ * Returns the content of a record of kind 5, 6 or 7. For kind 7, also returns the position of the previous record.
  *
  * @throws {MalformedError}
  */
@@ -228,7 +228,9 @@ function beginRecord(kind: number, control: Control): ByteWriter {
 }
 
 /**
- * @param inherited What the segment began with. A record of kind 1 doesn't repeat it.
+ * Decodes the state in a control record.
+ *
+ * @param inherited The segment's initial transaction state, which a record of kind 1 omits.
  * @throws {MalformedError}
  */
 export function decodeControl(
@@ -238,14 +240,14 @@ export function decodeControl(
   return readControl(new ByteReader(payload), inherited);
 }
 
-/** Returns a reader of the table, the queues or the part in a record that has them. @throws {MalformedError} */
+/** Returns a reader for the body of a record, after the common header. @throws {MalformedError} */
 export function tableIn(payload: Uint8Array): ByteReader {
   const reader = new ByteReader(payload);
   readControl(reader, NO_TRANSACTIONS);
   return reader;
 }
 
-/** `null`: the record neither begins nor ends a transaction. @throws {MalformedError} */
+/** Decodes a transaction's begin or end. Returns `null` for other kinds of records. @throws {MalformedError} */
 export function stepIn(payload: Uint8Array): TransactionStep | null {
   const kind = payload[0];
   if (kind !== KIND_BEGINS && kind !== KIND_ENDED) return null;
@@ -255,7 +257,7 @@ export function stepIn(payload: Uint8Array): TransactionStep | null {
 function readControl(reader: ByteReader, inherited: TransactionSummary): Control {
   const lengthBytes = reader.remainingBytes;
   const kind = reader.u8();
-  if (kind === 0) throw new MalformedError("A control record has no kind.");
+  if (kind === 0) throw new MalformedError("Invalid control record kind 0.");
   const cursor = reader.u64();
   if (kind === KIND_CURSOR) {
     return { ...NO_CONTROL, cursor, transactions: inherited };
@@ -272,13 +274,13 @@ function positionOf(stored: number): number | null {
 }
 
 /**
- * What the last control record says. `null` if there is none, or it can't be read: a segment that can't be sealed would
- * block its partition. If it is corrupt, the log has noted that, so this replica isn't certain.
+ * Returns the state in the last control record, or `null` if there is none or it is unreadable. Throwing would prevent
+ * the seal and block the partition. The log records any corruption, which makes this replica uncertain.
  */
 export async function lastControlOf(
   log: Pick<Log, "endOffset" | "endPosition" | "lastControl"> | undefined,
 ): Promise<Control | null> {
-  // Each control record has a position, and no offset.
+  // A control record has a position but no offset, so equal counts mean that there is none.
   if (log === undefined || log.endPosition === log.endOffset) return null;
   try {
     const record = await log.lastControl();

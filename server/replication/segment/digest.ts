@@ -1,5 +1,5 @@
 /**
- * A short digest of a replica, to compare replicas of different nodes.
+ * Replica digests, which are used to compare a segment's replicas across nodes.
  *
  * @module
  */
@@ -8,19 +8,19 @@ import type { Crc32c, Log } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { BoundedLog } from "./bounded_log.ts";
 
-/** Bytes of one read. */
+/** Size of one read, in bytes. */
 const READ_BYTES = 1024 * 1024;
 
-/** How long a digest that was computed during a copy is used, milliseconds. The comparison follows at once. */
-const REMEMBERED_MS = 2000;
+/** How long a digest computed during a copy is cached, in milliseconds. The comparison immediately follows the copy. */
+const CACHE_TTL_MS = 2000;
 
 /** Two replicas with equal digests hold the same records. */
 export interface Digest {
-  /** Records, control records included. */
+  /** Number of log records, including control records. */
   length: number;
-  /** Entries among them. */
+  /** Number of messages. */
   entries: number;
-  /** CRC-32C of all packed records. */
+  /** CRC-32C of all encoded records. */
   checksum: number;
 }
 
@@ -30,11 +30,11 @@ export function isSameDigest(a: Digest, b: Digest): boolean {
 }
 
 /**
- * Reads the log up to its present end. The digest names that length, so a replica that isn't aligned with the seal differs
- * from the others.
+ * Computes the digest up to the current log end. It includes the length, so a replica that isn't aligned with the seal
+ * differs from the others.
  *
  * @throws {CorruptionError} if a frame is corrupt.
- * @throws {UnavailableError} if the log is cut during the read.
+ * @throws {UnavailableError} if the log is truncated during the read.
  */
 export async function digestOf(log: Log, crc32c: Crc32c): Promise<Digest> {
   const length = log.endPosition;
@@ -49,36 +49,36 @@ export async function digestOf(log: Log, crc32c: Crc32c): Promise<Digest> {
   return { length, entries, checksum };
 }
 
-/** A digest that is being computed, or was. */
-interface KnownDigest {
+/** A cached digest, which may still be in progress. */
+interface CachedDigest {
   readonly length: number;
   readonly digest: Promise<Digest>;
-  /** Until when it is used again, by the clock. */
+  /** When the cache entry expires. */
   untilMs: number;
 }
 
 /**
- * Computes the digests that other nodes ask for. ⛔ A long segment on a slow disk takes longer than they wait. Whoever asks
- * again gets the result of the same read. If each attempt began anew, beside the ones before, none would ever be answered,
- * and the replicas of a lost node never replaced.
+ * Computes and caches the digests that other nodes request. ⛔ A large segment on a slow disk takes longer than the RPC
+ * timeout, so retries share the read in progress. If each retry started another read, none would finish in time, and
+ * the replicas of a lost node would never be replaced.
  */
 export class SharedDigests {
   readonly #crc32c: Crc32c;
   readonly #clock: Pick<Clock, "nowMs">;
-  readonly #known: WeakMap<Log, KnownDigest> = new WeakMap();
+  readonly #known: WeakMap<Log, CachedDigest> = new WeakMap();
 
   constructor({ clock, crc32c }: { clock: Pick<Clock, "nowMs">; crc32c: Crc32c }) {
     this.#clock = clock;
     this.#crc32c = crc32c;
   }
 
-  /** Takes the digest from a caller that has just read the whole log from its extents. */
+  /** Caches a digest from a caller that has just read the complete log from its extents. */
   remember(log: Log, digest: Digest): void {
-    const untilMs = this.#clock.nowMs() + REMEMBERED_MS;
+    const untilMs = this.#clock.nowMs() + CACHE_TTL_MS;
     this.#known.set(log, { length: digest.length, digest: Promise.resolve(digest), untilMs });
   }
 
-  /** Fails as {@link digestOf} does. */
+  /** Returns the log's digest. Throws like {@link digestOf}. */
   of(log: Log): Promise<Digest> {
     const startMs = this.#clock.nowMs();
     const before = this.#known.get(log);
@@ -87,7 +87,7 @@ export class SharedDigests {
     const digest = digestOf(log, this.#crc32c);
     const known = { length: log.endPosition, digest, untilMs: Infinity };
     this.#known.set(log, known);
-    // It is kept for as long as it has taken. After a quick one nobody asks again.
+    // Cache it for as long as it took to compute. Only slow computations cause retries.
     digest.then(() => known.untilMs = 2 * this.#clock.nowMs() - startMs, () => known.untilMs = 0);
     return digest;
   }

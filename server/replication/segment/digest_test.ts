@@ -5,9 +5,9 @@ import { sleep } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { digestOf, SharedDigests } from "./digest.ts";
 
-Deno.test("digestOf() throws if the log is cut during the read", async () => {
-  // Seed 3035 of the cluster simulation: the log's end was read, and then the tail was cut. Every further read
-  // returned nothing, forever and without a pause.
+Deno.test("digestOf() throws if the log is truncated during the read", async () => {
+  // Seed 3035 of the cluster simulation: the tail was truncated after the log end was read. Every later read
+  // returned nothing, which caused an infinite busy loop.
   let reads = 0;
   const batch = batchOf(new Uint8Array([1]));
   const log = {
@@ -30,7 +30,7 @@ Deno.test("digestOf() throws if the log is cut during the read", async () => {
   await assert.rejects(digestOf(fake<Log>(log), crc32cByTables), /no record at position 1/);
 });
 
-Deno.test("SharedDigests reads a log once for all who ask while that takes, or soon after it", async () => {
+Deno.test("SharedDigests reads a log once for all requests during or shortly after the read", async () => {
   const clock = new SimClock();
   let reads = 0;
   const log = {

@@ -1,7 +1,6 @@
 /**
- * Knows whether this node's disk has room. A node without room tells the others that it takes no new segments, since
- * their first append would fail. It tries by itself when there is room again: the others may send it nothing that
- * would show it.
+ * Tracks whether the local disk is full. A node with a full disk announces that it accepts no new segments, since their
+ * first append would fail. It then detects free space with probe writes, because it may receive no more appends.
  *
  * @module
  */
@@ -14,84 +13,86 @@ import {
 } from "../../../storage/mod.ts";
 import { type Clock, type Logger, sleep } from "../../../world/mod.ts";
 
-/** The log of a trial. It is deleted after a successful one. */
-const TRIAL_LOG = "trial";
-/** A trial needs at least an extent of its own. A smaller one may still fit into an existing extent. */
-const TRIAL_BYTES_MIN = 64 * 1024;
-/** How long to wait between two trials, milliseconds. */
-const TRIAL_EVERY_MS = 500;
+/** The log for probe writes. It is deleted after a successful probe. */
+const PROBE_LOG = "trial";
+/** Minimum size of a probe write. It must need a new extent, because a smaller write may fit into an existing one. */
+const PROBE_BYTES_MIN = 64 * 1024;
+/** Interval between probe writes, in milliseconds. */
+const PROBE_INTERVAL_MS = 500;
 
-/** What it is made from. */
+/** Dependencies of {@link DiskSpace}. */
 export interface DiskSpaceParts {
   store: LogStore;
   clock: Clock;
-  /** Tells the other nodes. "Disk full" is repeated, since a node may have been started since. */
+  /** Notifies the other nodes. A full disk is announced repeatedly, since a node may have started in the meantime. */
   availability: { announceDiskFull(): void; announceDiskFree(): void };
   logger: Logger;
 }
 
-/** One per node. */
+/** Owns the node's disk-full state. Segment writers and replicas report the outcome of their appends to it. */
 export class DiskSpace {
   readonly #parts: DiskSpaceParts;
   #isFull = false;
-  /** Length of the largest append that found no room here. */
+  /** Size of the largest append that the local disk has rejected. */
   #rejectedBytes = 0;
-  /** Length of the smallest append that found no room, here or on a majority, since one of that length succeeded. */
-  #tooLongBytes = Infinity;
+  /**
+   * Size of the smallest append rejected for lack of space, locally or by the quorum. Reset when that size succeeds.
+   */
+  #tooLargeBytes = Infinity;
 
   constructor(parts: DiskSpaceParts) {
     this.#parts = parts;
   }
 
-  /** Whether an append has found no room here, and no trial has since. */
+  /** Whether the local disk has rejected an append, and no probe has succeeded since. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** Whether an append may fit: none of this length or less has failed. */
+  /** Whether an append may fit, because no append of this size or smaller has failed. */
   mayFit(lengthBytes: number): boolean {
-    return lengthBytes < this.#tooLongBytes;
+    return lengthBytes < this.#tooLargeBytes;
   }
 
-  /** An append of this length is committed. */
-  taken(lengthBytes: number): void {
-    if (lengthBytes >= this.#tooLongBytes) this.#tooLongBytes = Infinity;
+  /** Records that an append of this size was committed. */
+  committed(lengthBytes: number): void {
+    if (lengthBytes >= this.#tooLargeBytes) this.#tooLargeBytes = Infinity;
   }
 
-  /** An append of this length found no room on a majority of the nodes. */
+  /** Records that a majority of nodes had no space for an append of this size. */
   rejectedByReplicas(lengthBytes: number): void {
-    this.#tooLongBytes = Math.min(this.#tooLongBytes, lengthBytes);
+    this.#tooLargeBytes = Math.min(this.#tooLargeBytes, lengthBytes);
   }
 
-  /** An append of this length found no room here. Resolves when there is room again. */
-  async refused(lengthBytes: number): Promise<void> {
+  /** Records that the local disk had no space for an append. The first call probes until space is free again. */
+  async rejectedLocally(lengthBytes: number): Promise<void> {
     const { clock, availability, logger } = this.#parts;
     this.rejectedByReplicas(lengthBytes);
     this.#rejectedBytes = Math.max(this.#rejectedBytes, lengthBytes);
     if (this.#isFull) return;
     this.#isFull = true;
-    logger.log("warn", "the disk is full: this node takes no new segments until there is room", {
+    logger.log("warn", "the disk is full; accepting no new segments until space is freed", {
       rejectedBytes: lengthBytes,
     });
     do {
       availability.announceDiskFull();
-      await sleep(clock, TRIAL_EVERY_MS);
+      await sleep(clock, PROBE_INTERVAL_MS);
     } while (!await this.#hasCapacityFor(this.#rejectedBytes));
     this.#isFull = false;
     this.#rejectedBytes = 0;
-    logger.log("info", "there is room on disk again: this node takes new segments");
+    logger.log("info", "the disk has free space again; accepting new segments");
     availability.announceDiskFree();
   }
 
-  /** Returns true also if the store takes nothing for another reason, for example because it is closed. */
+  /** Runs a probe write. Also returns true if it fails for another reason, such as a closed log store. */
   async #hasCapacityFor(lengthBytes: number): Promise<boolean> {
     const { store } = this.#parts;
     try {
-      const log = store.get(TRIAL_LOG) ?? store.create(TRIAL_LOG, { durability: "each" });
+      const log = store.get(PROBE_LOG) ?? store.create(PROBE_LOG, { durability: "each" });
       await log.append(
-        batchOf(new Uint8Array(Math.max(TRIAL_BYTES_MIN, lengthBytes) - RECORD_HEADER_BYTES)),
+        batchOf(new Uint8Array(Math.max(PROBE_BYTES_MIN, lengthBytes) - RECORD_HEADER_BYTES)),
       );
-      await store.delete(TRIAL_LOG);
+      await store.delete(PROBE_LOG);
       return true;
     } catch (error) {
       return !(error instanceof DiskFullError);

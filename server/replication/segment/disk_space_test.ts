@@ -5,38 +5,38 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { DiskSpace } from "./disk_space.ts";
 import { simulatedStore } from "../../../tests/helpers/storage/mod.ts";
 
-Deno.test("DiskSpace reports a full disk until a trial finds room, and deletes the trial", async () => {
+Deno.test("DiskSpace reports a full disk until a probe write succeeds, and deletes the probe log", async () => {
   const { clock, drive, store } = await simulatedStore();
   const told: string[] = [];
   const availability = {
     announceDiskFull: () => told.push("full"),
-    announceDiskFree: () => told.push("room"),
+    announceDiskFree: () => told.push("diskSpace"),
   };
   const lines: string[] = [];
   const logger: Logger = {
     ...silentLogger,
     log: (level, message) => void lines.push(`${level}: ${message}`),
   };
-  const room = new DiskSpace({ store, clock, availability, logger });
+  const diskSpace = new DiskSpace({ store, clock, availability, logger });
   drive.capacityBytes = 0;
-  room.refused(1000);
-  room.refused(1000);
+  diskSpace.rejectedLocally(1000);
+  diskSpace.rejectedLocally(1000);
   assert.deepEqual(told, ["full"]);
   await clock.runFor(60_000);
-  assert.ok(told.length > 10 && !told.includes("room"));
+  assert.ok(told.length > 10 && !told.includes("diskSpace"));
   drive.capacityBytes = Infinity;
   await clock.runFor(1000);
-  assert.equal(told.at(-1), "room");
+  assert.equal(told.at(-1), "diskSpace");
   assert.deepEqual(store.list(), []);
   assert.deepEqual(lines, [
-    "warn: the disk is full: this node takes no new segments until there is room",
-    "info: there is room on disk again: this node takes new segments",
+    "warn: the disk is full; accepting no new segments until space is freed",
+    "info: the disk has free space again; accepting new segments",
   ]);
   const { length } = told;
   await clock.runFor(60_000);
   assert.equal(told.length, length);
-  // The refused length wouldn't fit, though a smaller one would.
-  room.refused(90 * 1024);
+  // The rejected size wouldn't fit, although a smaller one would.
+  diskSpace.rejectedLocally(90 * 1024);
   drive.capacityBytes =
     drive.names().reduce((sum, name) => sum + drive.lookUp(name)!.sizeBytes, 0) +
     80 * 1024;
@@ -44,21 +44,21 @@ Deno.test("DiskSpace reports a full disk until a trial finds room, and deletes t
   assert.equal(told.at(-1), "full");
   drive.capacityBytes = Infinity;
   await clock.runFor(1000);
-  assert.equal(told.at(-1), "room");
+  assert.equal(told.at(-1), "diskSpace");
 });
 
-Deno.test("DiskSpace.mayFit() is false only for lengths that failed, until one of them succeeds", () => {
+Deno.test("DiskSpace.mayFit() is false only for sizes that failed, until one of them succeeds", () => {
   const parts = {
     availability: { announceDiskFull: () => {}, announceDiskFree: () => {} },
     clock: new SimClock(),
     logger: silentLogger,
   };
-  const room = new DiskSpace({ ...parts, store: {} as LogStore });
-  room.refused(12_000_000);
-  assert.deepEqual([room.mayFit(20), room.mayFit(12_000_000)], [true, false]);
-  room.rejectedByReplicas(500);
-  room.taken(499);
-  assert.deepEqual([room.mayFit(499), room.mayFit(500)], [true, false]);
-  room.taken(500);
-  assert.ok(room.mayFit(12_000_000));
+  const diskSpace = new DiskSpace({ ...parts, store: {} as LogStore });
+  diskSpace.rejectedLocally(12_000_000);
+  assert.deepEqual([diskSpace.mayFit(20), diskSpace.mayFit(12_000_000)], [true, false]);
+  diskSpace.rejectedByReplicas(500);
+  diskSpace.committed(499);
+  assert.deepEqual([diskSpace.mayFit(499), diskSpace.mayFit(500)], [true, false]);
+  diskSpace.committed(500);
+  assert.ok(diskSpace.mayFit(12_000_000));
 });

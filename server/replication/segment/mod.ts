@@ -1,6 +1,7 @@
 /**
- * What the leader and the followers of a segment share: its name in the store, its control records, its digest, free
- * disk space, log lines, and the events that are checked against the specification. Uses storage and metadata.
+ * Code shared by a segment's leader and followers: log names, control records, producer state, bounded reads, digests,
+ * disk space, logging, and the events that are checked against the specification. Uses `storage/` and
+ * `server/metadata`.
  *
  * @module
  */

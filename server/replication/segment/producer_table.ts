@@ -1,24 +1,24 @@
 /**
- * What a partition's log says of its idempotent producers: the last batches of each, and its newest transaction. With it a
- * leader recognizes a batch that is sent again, one that is missing, and one that begins a transaction. Pure.
+ * The state of a partition's idempotent producers: each one's last batches and latest transaction. A leader uses it to
+ * detect duplicates, sequence gaps, and the first batch of a transaction. Pure.
  *
- * The table in a control record, or in a reply to another node:
+ * The encoding in control records and RPC responses:
  *
  * | bytes | field |
  * | ----- | ----- |
  * | 4 | number of producers. For each: |
  * | 8 | producer id |
- * | 4 | how long it was silent, seconds |
+ * | 4 | idle time, in seconds |
  * | 2 | epoch of its batches |
- * | 1 | number of batches, the oldest first; 128 more if a transaction follows them, 64 if they have times, 32 if a gap may follow, 16 if a tag follows. For each: |
+ * | 1 | number of batches, plus flags: 128 has a transaction, 64 has timestamps, 32 allows a gap, 16 has a tag. For each batch, oldest first: |
  * | 4 | sequence number of the first message |
  * | 4 | number of messages |
  * | 8 | offset of the first message in the partition |
- * | 8 | with times: the one that the leader gave the batch, plus 1; 0: none |
- * | 4 | the tag of its user, unless that is 0 |
- * | … | its newest transaction: {@link STORED_TRANSACTION} |
+ * | 8 | if it has timestamps: 1 + the log append time; 0 if none |
+ * | 4 | if it has a tag: the tag of its user |
+ * | … | if it has a transaction: {@link STORED_TRANSACTION} |
  *
- * It has ages instead of dates. So a clock that jumps makes no leader forget a producer.
+ * The table stores ages instead of timestamps, so that a clock jump can't expire a producer.
  *
  * @module
  */
@@ -47,44 +47,44 @@ import {
 import { SEQUENCES } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
-/** How many batches of each producer are known. Clients of Kafka have at most so many without an answer. */
+/** Number of batches retained per producer. Kafka's idempotent clients have at most this many in flight. */
 export const KNOWN_BATCHES = 5;
-/** A producer that was silent for so long is forgotten, milliseconds. */
+/** Idle time after which a producer expires, in milliseconds. */
 const PRODUCER_EXPIRY_MS = 24 * 3600 * 1000;
-/** Above this number, producers are forgotten sooner. */
+/** Above this number of producers, idle ones expire after {@link PRODUCER_IDLE_MS_MIN}. */
 export const PRODUCERS_RETAINED = 10_000;
-/** But not before they were silent for so long, milliseconds. */
+/** The shortened idle timeout, in milliseconds. */
 export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 /**
- * Above this number, producers with nothing to repeat are forgotten after so many milliseconds. Each transaction over HTTP
- * may have a producer of its own. No answer of the coordinator is on its way for so long.
+ * Above `SPENT_RETAINED` producers, those that can no longer retry a batch expire after `SPENT_MS_MAX` milliseconds.
+ * Each HTTP transaction may use a new producer. No coordinator response stays in flight for that long.
  */
-const SPENT_KEPT = 1000;
+const SPENT_RETAINED = 1000;
 const SPENT_MS_MAX = 300_000;
-/** Above this number, memory counts more: the users with the most producers lose those that were silent for longest. */
+/** Maximum number of producers. Above it, the users with the most producers lose their longest-idle ones. */
 export const PRODUCERS_MAX = 100_000;
-/** Silent producers are looked for after so many new ones. */
+/** Number of new producers that triggers an expiry scan. */
 const SWEEP_EVERY = 10_000;
 /**
- * Also when the last search is this long ago, in milliseconds. Each start of a client makes a new producer: in
- * thousands of quiet partitions the old ones would fill the memory within months.
+ * Interval between expiry scans, in milliseconds. Every client restart creates a producer, so without periodic scans,
+ * thousands of low-traffic partitions would exhaust memory within months.
  */
 export const SWEEP_MS: number = 3600 * 1000;
-/** Measured heap of a table, of a producer with its map entry and its transaction, and of a known batch, in bytes. */
+/** Measured heap size of a table, of a producer (with its map entry and transaction), and of a batch, in bytes. */
 const TABLE_BYTES = 400;
 const PRODUCER_BYTES = 150;
 const BATCH_BYTES = 90;
-/** Open transactions of a partition. */
+/** Maximum number of open transactions per partition. */
 export const OPEN_TRANSACTIONS_MAX = 10_000;
-/** Added to the number of batches. */
+/** Flags that are added to the encoded batch count. */
 const HAS_TRANSACTION = 128;
 const HAS_TIMES = 64;
 const MAY_LEAVE_GAP = 32;
 const HAS_TAG = 16;
 
-/** What the header of a batch says of its producer. */
+/** The producer fields of a batch header. */
 export interface SequencedBatch {
-  /** Negative: the producer isn't idempotent. */
+  /** Negative if the producer isn't idempotent. */
   readonly producerId: bigint;
   readonly producerEpoch: number;
   /** Sequence number of the first message. */
@@ -92,32 +92,32 @@ export interface SequencedBatch {
   /** Number of messages. */
   readonly recordCount: number;
   readonly isTransactional?: boolean;
-  /** Until the batch is accepted, this is the tag of its user (`setWriterTag()`). */
+  /** Until the batch is accepted, this field carries the tag of its user (`setWriterTag()`). */
   readonly leaderEpoch?: number;
-  /** Whether `maxTimestampMs` is the time at which a leader appended it. */
+  /** Whether `maxTimestampMs` is the log append time. */
   readonly hasAppendTime?: boolean;
   readonly maxTimestampMs?: number;
 }
 
-/** A transaction, and whose it is. */
+/** A transaction and its producer. */
 export interface ProducerTransaction {
   readonly producerId: bigint;
   readonly producerEpoch: number;
   readonly transaction: TransactionNumber;
 }
 
-/** The newest transaction of a producer in this partition. */
+/** A producer's latest transaction in this partition. */
 export interface KnownTransaction {
   readonly number: TransactionNumber;
-  /** That of its batches while it is open, then that of its end. Older ones are fenced. */
+  /** The producer epoch of its batches while it is open, and afterwards of its end. Older epochs are fenced. */
   readonly epoch: number;
-  /** Offset of its first message; `null`: it has ended. */
+  /** Offset of its first message, or `null` if it has ended. */
   readonly openFrom: number | null;
   /** When it began or ended. */
   readonly sinceMs: number;
 }
 
-/** Here `sinceMs` is an age. */
+/** The encoding of a {@link KnownTransaction}, in which `sinceMs` is an age. */
 const STORED_TRANSACTION = struct<KnownTransaction>({
   number: bigU64,
   epoch: u32,
@@ -125,13 +125,13 @@ const STORED_TRANSACTION = struct<KnownTransaction>({
   sinceMs: u64,
 });
 
-/** A batch in the log, and the one before it of the same producer. */
+/** A batch in the log, linked to the same producer's previous batch. */
 interface KnownBatch {
   readonly epoch: number;
   readonly sequence: number;
   readonly messages: number;
   readonly offset: number;
-  /** The time that a leader gave it; −1: it has its producer's. */
+  /** The log append time, or −1 if the batch has the producer's timestamps. */
   readonly appendMs: number;
   /** See {@link ProducerTable.allowGaps}. */
   mayLeaveGap: boolean;
@@ -140,26 +140,26 @@ interface KnownBatch {
 
 interface Producer {
   readonly id: bigint;
-  heardMs: number;
-  /** Whose share it is part of. 0: nobody's, or it was found in the log behind the last table. */
+  lastSeenMs: number;
+  /** The user whose fair share it counts toward. 0 if it has none, or was replayed from the log after the snapshot. */
   tag: number;
-  /** `null`: only the end of a transaction is known. */
+  /** The latest batch, or `null` if only the end of a transaction is recorded. */
   last: KnownBatch | null;
   transaction: KnownTransaction | null;
 }
 
-/** One per open segment whose producers are known. `nowMs` is always by the same clock, which never jumps. */
+/** The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one monotonic clock. */
 export class ProducerTable {
-  /** Number of tags that {@link accept} has changed. The caller resets it when the log has the table. */
+  /** Number of tags that {@link accept} has changed. The caller resets it when it writes a snapshot. */
   unsavedTags = 0;
   readonly #producers: Map<bigint, Producer> = new Map();
-  /** Whose batches were accepted since the last {@link keep}, in order. */
+  /** The producers of the batches accepted since the last {@link commit}, in order. */
   readonly #accepted: Producer[] = [];
-  /** Those with an open transaction, the oldest first. `null`: there never was one. */
+  /** Producers with an open transaction, oldest first. `null` until the first transaction. */
   #open: Set<Producer> | null = null;
   #sweepAt = SWEEP_EVERY;
   #sweptMs = -Infinity;
-  /** Known batches of all producers. */
+  /** Total number of retained batches. */
   #batches = 0;
 
   /** Number of producers. */
@@ -167,14 +167,14 @@ export class ProducerTable {
     return this.#producers.size;
   }
 
-  /** Estimated heap of the table. */
+  /** Estimated heap size of the table. */
   get memoryBytes(): number {
     return TABLE_BYTES + PRODUCER_BYTES * this.size + BATCH_BYTES * this.#batches;
   }
 
   /**
-   * Decides about a batch that would get `offset`. Returns that offset if the batch is new: append it, and then call
-   * {@link keep}, or {@link undo} if the log refused it. Returns an earlier offset if the batch is a repetition.
+   * Validates a batch that would be appended at `offset`. Returns the original offset for a duplicate, and `offset` for
+   * a new batch. Append a new batch, and then call {@link commit}, or {@link undo} if the log rejected it.
    *
    * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
    */
@@ -182,8 +182,8 @@ export class ProducerTable {
     const producer = this.#producers.get(batch.producerId);
     if (producer !== undefined) {
       mustNotBeFenced(producer, batch);
-      const known = findRepeated(producer, batch);
-      producer.heardMs = nowMs;
+      const known = findDuplicate(producer, batch);
+      producer.lastSeenMs = nowMs;
       if (known !== null) return known.offset;
       mustFollow(producer, batch);
     }
@@ -194,19 +194,19 @@ export class ProducerTable {
     return offset;
   }
 
-  /** The time that a leader gave this batch when it came first; −1: none, or the batch isn't known. */
+  /** Returns the log append time of a duplicate's original, or −1 if it has none or the batch is unknown. */
   appendMsOf(batch: SequencedBatch): number {
     const producer = this.#producers.get(batch.producerId);
-    return (producer && findRepeated(producer, batch))?.appendMs ?? -1;
+    return (producer && findDuplicate(producer, batch))?.appendMs ?? -1;
   }
 
-  /** The log has what was accepted. */
-  keep(): void {
+  /** Confirms the accepted batches, after the log has accepted them. */
+  commit(): void {
     for (const producer of this.#accepted) this.#batches -= dropOld(producer);
     this.#accepted.length = 0;
   }
 
-  /** The log has refused what was accepted since the last {@link keep}. */
+  /** Removes the batches accepted since the last {@link commit}, after the log has rejected them. */
   undo(): void {
     for (const producer of this.#accepted.splice(0).reverse()) {
       producer.last = producer.last!.before;
@@ -217,19 +217,19 @@ export class ProducerTable {
     }
   }
 
-  /** The newest transaction of a producer; `null`: none is known. */
+  /** Returns a producer's latest transaction, or `null` if none is recorded. */
   transactionOf(producerId: bigint): KnownTransaction | null {
     return this.#producers.get(producerId)?.transaction ?? null;
   }
 
   /**
-   * Whether a transactional batch would be the first one of a transaction. ⛔ One with a higher epoch doesn't continue the
-   * open one: with the new protocol a producer begins its next transaction while the last one's end is on its way.
+   * Whether a transactional batch would begin a transaction. ⛔ A batch with a higher epoch doesn't continue the open
+   * one: under KIP-890, a producer begins its next transaction while the previous marker is still in flight.
    */
   isFirst(batch: SequencedBatch): boolean {
     const producer = this.#producers.get(batch.producerId);
     if (producer === undefined) return true;
-    if (batch.producerEpoch < epochOf(producer) || findRepeated(producer, batch) !== null) {
+    if (batch.producerEpoch < epochOf(producer) || findDuplicate(producer, batch) !== null) {
       return false;
     }
     const { transaction } = producer;
@@ -238,44 +238,44 @@ export class ProducerTable {
   }
 
   /**
-   * ⛔ A batch opens a transaction only if that is newer than the last one that ended here. Otherwise:
-   * 1. The coordinator says that 7 is open, and then decides it.
-   * 2. This partition has no batch of 7, and says that it is done.
-   * 3. The first answer arrives, and the batch opens 7. Nobody will end it.
+   * ⛔ A batch may open a transaction only if it is newer than the last one that ended in this partition. Otherwise:
+   * 1. The coordinator responds that transaction 7 is open, and then decides its outcome.
+   * 2. This partition has no batch of 7, and acknowledges its end.
+   * 3. The first response arrives, and the batch opens 7, which is now a hanging transaction.
    *
-   * @throws {TransactionEndingError | UnavailableError} The producer asks again, and the coordinator knows more then.
+   * @throws {TransactionEndingError | UnavailableError} The producer retries, and the coordinator is queried again.
    */
   mustBeAbleToBegin({ producerId, transaction }: ProducerTransaction): void {
     const known = this.transactionOf(producerId);
     if (known !== null && known.openFrom !== null) {
       throw new TransactionEndingError(
-        `the last transaction of producer ${producerId} is still open here`,
+        `the previous transaction of producer ${producerId} is still open in this partition`,
       );
     }
     if (known !== null && transaction <= known.number) {
       throw new TransactionEndingError(
-        `the transaction of producer ${producerId} has ended meanwhile`,
+        `the transaction of producer ${producerId} has already ended`,
       );
     }
     if ((this.#open?.size ?? 0) < OPEN_TRANSACTIONS_MAX) return;
     throw new UnavailableError(
-      `the partition has ${OPEN_TRANSACTIONS_MAX} open transactions, which is the limit: try again when some have ended`,
+      `the partition has reached its limit of ${OPEN_TRANSACTIONS_MAX} open transactions: retry later`,
     );
   }
 
-  /** The log says that a transaction begins at `openFrom`, or with `null` that it has ended. */
+  /** Records that a transaction begins at `openFrom`, or that it has ended if `openFrom` is `null`. */
   recordTransaction(
     { producerEpoch: epoch, producerId, transaction: number }: ProducerTransaction,
     { openFrom, nowMs }: { openFrom: number | null; nowMs: number },
   ): void {
     const producer = this.#producers.get(producerId) ?? this.#addProducer(producerId, nowMs);
-    producer.heardMs = nowMs;
+    producer.lastSeenMs = nowMs;
     producer.transaction = { number, epoch, openFrom, sinceMs: nowMs };
     if (openFrom === null) this.#open?.delete(producer);
     else (this.#open ??= new Set()).add(producer);
   }
 
-  /** First offset of the oldest open transaction, perhaps without that of one producer; `null`: there is none. */
+  /** Returns the first offset of the oldest open transaction, ignoring producer `exceptId`. `null` if there is none. */
   firstUnstableOffset(exceptId: bigint | null = null): number | null {
     for (const { id, transaction } of this.#open ?? []) {
       if (id !== exceptId) return transaction!.openFrom;
@@ -283,7 +283,7 @@ export class ProducerTable {
     return null;
   }
 
-  /** The open transactions, the oldest first. */
+  /** Yields the open transactions, oldest first. */
   *openTransactions(): Iterable<ProducerTransaction & { readonly openFrom: number }> {
     for (const { id: producerId, transaction: known } of this.#open ?? []) {
       const { epoch: producerEpoch, number: transaction, openFrom } = known!;
@@ -292,35 +292,35 @@ export class ProducerTable {
   }
 
   /**
-   * ⛔ After a restore (M9): the next batch of each producer may have a later sequence number than the one that follows.
-   * Otherwise a program that lived on sends 501, the log ends at 450, and it is refused from then on.
+   * ⛔ Lets each producer's next batch skip sequence numbers, after a restore (M9). Otherwise a surviving producer that
+   * sends 501 to a log that was restored to 450 would be rejected permanently.
    */
   allowGaps(): void {
     for (const { last } of this.#producers.values()) if (last !== null) last.mayLeaveGap = true;
   }
 
-  /** All producers. */
+  /** Describes all producers. */
   describe(nowMs: number): ProducerDescription[] {
     return this.#producers.values().map((producer) => describe(producer, nowMs)).toArray();
   }
 
-  /** The producer of the oldest open transaction. */
+  /** Describes the producer of the oldest open transaction. */
   describeOldest(nowMs: number): ProducerDescription | null {
     const [oldest] = this.#open ?? [];
     return oldest === undefined ? null : describe(oldest, nowMs);
   }
 
-  /** Adds a batch that was found in the log. */
+  /** Adds a batch during log replay, without validation. */
   found(batch: SequencedBatch, at: { offset: number; nowMs: number }): void {
     const producer = this.#add(this.#producers.get(batch.producerId), batch, at);
     this.#batches -= dropOld(producer);
   }
 
   /**
-   * Forgets producers that were silent for long. An unknown one may begin with any sequence number, so this is safe as
-   * long as nobody repeats a batch after that time.
+   * Expires idle producers. An unknown producer may start at any sequence number, so this is safe unless a batch is
+   * retried after its producer has expired.
    */
-  forget(nowMs: number): void {
+  expire(nowMs: number): void {
     this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);
     if (this.size > PRODUCERS_RETAINED) this.#expireIdle(nowMs, PRODUCER_IDLE_MS_MIN);
     if (this.size > PRODUCERS_MAX) this.#evict();
@@ -328,17 +328,17 @@ export class ProducerTable {
     this.#sweptMs = nowMs;
   }
 
-  /** Calls {@link forget} if the last call is long ago. */
+  /** Calls {@link expire} if the last scan was at least {@link SWEEP_MS} ago. */
   maybeExpire(nowMs: number): void {
-    if (nowMs - this.#sweptMs >= SWEEP_MS) this.forget(nowMs);
+    if (nowMs - this.#sweptMs >= SWEEP_MS) this.expire(nowMs);
   }
 
   write(writer: ByteWriter, nowMs: number): void {
     writer.u32(this.size);
-    for (const { id, heardMs, last, tag, transaction } of this.#producers.values()) {
+    for (const { id, lastSeenMs, last, tag, transaction } of this.#producers.values()) {
       const batches = knownBatches(last);
       bigU64.write(writer, id);
-      writer.u32(Math.max(0, Math.floor((nowMs - heardMs) / 1000)));
+      writer.u32(Math.max(0, Math.floor((nowMs - lastSeenMs) / 1000)));
       const hasTimes = batches.some(({ appendMs }) => appendMs >= 0);
       writer.u16(last?.epoch ?? 0).u8(
         batches.length + (transaction === null ? 0 : HAS_TRANSACTION) + (hasTimes ? HAS_TIMES : 0) +
@@ -362,11 +362,17 @@ export class ProducerTable {
     const size = reader.u32();
     for (let i = 0; i < size; i++) {
       const producerId = bigU64.read(reader);
-      const heardMs = nowMs - 1000 * reader.u32();
+      const lastSeenMs = nowMs - 1000 * reader.u32();
       const producerEpoch = reader.u16();
       const count = reader.u8();
       if (count === 0) throw new MalformedError(`Producer ${producerId} has no batch.`);
-      const producer: Producer = { id: producerId, heardMs, tag: 0, last: null, transaction: null };
+      const producer: Producer = {
+        id: producerId,
+        lastSeenMs,
+        tag: 0,
+        last: null,
+        transaction: null,
+      };
       table.#producers.set(producerId, producer);
       for (let j = 0; j < count % HAS_TAG; j++) {
         const batch = {
@@ -377,7 +383,10 @@ export class ProducerTable {
         };
         const offset = reader.u64();
         const maxTimestampMs = (count & HAS_TIMES) === 0 ? -1 : reader.u64() - 1;
-        table.found({ ...batch, hasAppendTime: true, maxTimestampMs }, { offset, nowMs: heardMs });
+        table.found({ ...batch, hasAppendTime: true, maxTimestampMs }, {
+          offset,
+          nowMs: lastSeenMs,
+        });
       }
       if (producer.last !== null) producer.last.mayLeaveGap = (count & MAY_LEAVE_GAP) !== 0;
       if ((count & HAS_TAG) !== 0) producer.tag = wrapInt32(reader.u32());
@@ -398,7 +407,7 @@ export class ProducerTable {
     { offset, nowMs }: { offset: number; nowMs: number },
   ): Producer {
     producer ??= this.#addProducer(batch.producerId, nowMs);
-    producer.heardMs = nowMs;
+    producer.lastSeenMs = nowMs;
     this.#batches++;
     producer.last = {
       epoch: batch.producerEpoch,
@@ -413,13 +422,13 @@ export class ProducerTable {
   }
 
   #addProducer(id: bigint, nowMs: number): Producer {
-    if (this.size >= this.#sweepAt || nowMs - this.#sweptMs >= SWEEP_MS) this.forget(nowMs);
-    const added = { id, heardMs: nowMs, tag: 0, last: null, transaction: null };
+    if (this.size >= this.#sweepAt || nowMs - this.#sweptMs >= SWEEP_MS) this.expire(nowMs);
+    const added = { id, lastSeenMs: nowMs, tag: 0, last: null, transaction: null };
     this.#producers.set(id, added);
     return added;
   }
 
-  /** ⛔ By user. Otherwise one user's new producers evict those of all others, whose retries are then stored twice. */
+  /** ⛔ Evicts per user. Otherwise one user's new producers would evict all others, whose retries become duplicates. */
   #evict(): void {
     const closed = this.#producers.values().filter((producer) => !this.#open?.has(producer));
     const byUser = [...Map.groupBy(closed, ({ tag }) => tag).values()];
@@ -428,18 +437,18 @@ export class ProducerTable {
       PRODUCERS_MAX - (this.#open?.size ?? 0),
     );
     for (const producers of byUser.filter(({ length }) => length > cap)) {
-      producers.sort((a, b) => a.heardMs - b.heardMs);
+      producers.sort((a, b) => a.lastSeenMs - b.lastSeenMs);
       for (const producer of producers.slice(0, producers.length - cap)) this.#remove(producer);
     }
   }
 
-  #expireIdle(nowMs: number, silentMs: number): void {
-    const isMany = this.size > SPENT_KEPT;
+  #expireIdle(nowMs: number, idleMs: number): void {
+    const isMany = this.size > SPENT_RETAINED;
     for (const producer of this.#producers.values()) {
-      // ⛔ Never one with an open transaction: its messages would be read, and an abort would find nothing to hide.
+      // ⛔ Never expire an open transaction: its messages would become visible, and an abort couldn't filter them.
       if (this.#open?.has(producer)) continue;
-      const limitMs = isMany && isSpent(producer) ? Math.min(silentMs, SPENT_MS_MAX) : silentMs;
-      if (nowMs - producer.heardMs >= limitMs) this.#remove(producer);
+      const limitMs = isMany && isSpent(producer) ? Math.min(idleMs, SPENT_MS_MAX) : idleMs;
+      if (nowMs - producer.lastSeenMs >= limitMs) this.#remove(producer);
     }
   }
 
@@ -449,18 +458,18 @@ export class ProducerTable {
   }
 }
 
-/** Its transaction has ended with a higher epoch than its batches have, so none of them can come again. */
+/** Whether the producer's transaction ended with a higher epoch than its batches, so that none can be retried. */
 function isSpent({ last, transaction }: Producer): boolean {
   return transaction !== null && transaction.epoch > (last?.epoch ?? -1);
 }
 
-/** The newest epoch that is known of the producer. */
+/** Returns the producer's highest recorded epoch. */
 function epochOf({ last, transaction }: Producer): number {
   return Math.max(last?.epoch ?? 0, transaction?.epoch ?? 0);
 }
 
 function describe(producer: Producer, nowMs: number): ProducerDescription {
-  const { heardMs, id, last, transaction } = producer;
+  const { lastSeenMs, id, last, transaction } = producer;
   const producerEpoch = epochOf(producer);
   const openFrom = transaction?.openFrom ?? null;
   return {
@@ -469,15 +478,15 @@ function describe(producer: Producer, nowMs: number): ProducerDescription {
     lastSequence: last?.epoch === producerEpoch
       ? (last.sequence + last.messages - 1) % SEQUENCES
       : -1,
-    silentMs: Math.max(0, Math.floor(nowMs - heardMs)),
+    silentMs: Math.max(0, Math.floor(nowMs - lastSeenMs)),
     transaction: transaction?.number ?? 0n,
     openFrom,
     openMs: openFrom === null ? 0 : Math.max(0, Math.floor(nowMs - transaction!.sinceMs)),
   };
 }
 
-/** The same batch among the last ones of the producer's epoch. */
-function findRepeated({ last }: Producer, batch: SequencedBatch): KnownBatch | null {
+/** Finds the original of a duplicate among the retained batches of the producer's current epoch. */
+function findDuplicate({ last }: Producer, batch: SequencedBatch): KnownBatch | null {
   if (batch.producerEpoch !== last?.epoch) return null;
   let known: KnownBatch | null = last;
   for (let i = 0; i < KNOWN_BATCHES && known?.epoch === last.epoch; i++) {
@@ -490,14 +499,16 @@ function findRepeated({ last }: Producer, batch: SequencedBatch): KnownBatch | n
 function mustNotBeFenced(producer: Producer, { producerEpoch }: SequencedBatch): void {
   const epoch = epochOf(producer);
   if (producerEpoch >= epoch) return;
-  throw new ProducerFencedError(`producer ${producer.id} has epoch ${epoch}, not ${producerEpoch}`);
+  throw new ProducerFencedError(
+    `epoch ${producerEpoch} of producer ${producer.id} is fenced: the current epoch is ${epoch}`,
+  );
 }
 
 function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch): void {
   const { producerEpoch: epoch, baseSequence: sequence } = batch;
   if (transaction !== null && transaction.openFrom !== null && !batch.isTransactional) {
     throw new InvalidTransactionStateError(
-      `producer ${id} has an open transaction, and sent a batch that isn't part of it`,
+      `producer ${id} sent a non-transactional batch during an open transaction`,
     );
   }
   if (last === null) return;
@@ -506,11 +517,11 @@ function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch):
   const ahead = (sequence - expected + SEQUENCES) % SEQUENCES;
   if (last.mayLeaveGap && (ahead < SEQUENCES / 2 || epoch > last.epoch)) return;
   throw new OutOfOrderSequenceError(
-    `producer ${id} sent sequence number ${sequence}, and ${expected} comes next`,
+    `out-of-order sequence number ${sequence} for producer ${id}: expected ${expected}`,
   );
 }
 
-/** Cuts off what no repetition can ask for. Returns how many batches that were. */
+/** Drops all but the last {@link KNOWN_BATCHES} batches. Returns the number dropped. */
 function dropOld({ last }: Producer): number {
   let known: KnownBatch | null = last;
   for (let i = 1; i < KNOWN_BATCHES && known !== null; i++) known = known.before;
@@ -526,7 +537,7 @@ function lengthOf(last: KnownBatch | null): number {
   return length;
 }
 
-/** The batches of the producer's present epoch, the oldest first. */
+/** Returns the retained batches of the producer's current epoch, oldest first. */
 function knownBatches(last: KnownBatch | null): KnownBatch[] {
   const batches: KnownBatch[] = [];
   let known: KnownBatch | null = last;

@@ -15,7 +15,7 @@ import {
 
 const HOUR_MS = 3600 * 1000;
 
-/** A batch of `messages` from `sequence` on. */
+/** A batch of `messages` messages, starting at `sequence`. */
 const batchOf = (sequence: number, messages = 1, { epoch = 0, id = 7n } = {}) => ({
   producerId: id,
   producerEpoch: epoch,
@@ -23,21 +23,21 @@ const batchOf = (sequence: number, messages = 1, { epoch = 0, id = 7n } = {}) =>
   recordCount: messages,
 });
 
-/** A table to which batches are appended one after the other. */
+/** A table with a helper that appends batches sequentially. */
 class Appended {
   table = new ProducerTable();
   end = 100;
 
-  /** Returns the offset that the batch gets. */
+  /** Returns the batch's offset. */
   append(batch: ReturnType<typeof batchOf>, nowMs = 0): number {
     const offset = this.table.accept(batch, { offset: this.end, nowMs });
-    this.table.keep();
+    this.table.commit();
     if (offset === this.end) this.end += batch.recordCount;
     return offset;
   }
 }
 
-/** The table as another leader gets it. */
+/** Encodes and decodes the table, as in a failover. */
 function reread(table: ProducerTable, nowMs = 0): ProducerTable {
   const writer = new ByteWriter();
   table.write(writer, nowMs);
@@ -47,7 +47,7 @@ function reread(table: ProducerTable, nowMs = 0): ProducerTable {
   return read;
 }
 
-Deno.test("ProducerTable recognizes the last five batches of a producer, and refuses older ones", () => {
+Deno.test("ProducerTable recognizes the last five batches of a producer, and rejects older ones", () => {
   const log = new Appended();
   const offsets = [0, 1, 2, 3, 4, 5].map((n) => log.append(batchOf(10 * n, 10)));
   assert.deepEqual(offsets, [100, 110, 120, 130, 140, 150]);
@@ -62,7 +62,7 @@ Deno.test("ProducerTable recognizes the last five batches of a producer, and ref
   assert.equal(KNOWN_BATCHES, 5);
 });
 
-Deno.test("ProducerTable refuses a gap, and a repetition with another length", () => {
+Deno.test("ProducerTable rejects a gap, and a duplicate with a different length", () => {
   const log = new Appended();
   log.append(batchOf(0, 3));
   for (const batch of [batchOf(4), batchOf(2), batchOf(0, 4), batchOf(1, 2)]) {
@@ -71,13 +71,13 @@ Deno.test("ProducerTable refuses a gap, and a repetition with another length", (
   assert.equal(log.append(batchOf(3)), 103);
 });
 
-Deno.test("ProducerTable lets an unknown producer begin anywhere, also with a later epoch", () => {
+Deno.test("ProducerTable lets an unknown producer start at any sequence number and epoch", () => {
   const log = new Appended();
   assert.equal(log.append(batchOf(42, 1, { epoch: 3 })), 100);
   assert.equal(log.append(batchOf(43, 1, { epoch: 3 })), 101);
 });
 
-Deno.test("ProducerTable begins a new epoch at 0, and fences the old one", () => {
+Deno.test("ProducerTable starts a new epoch at sequence number 0, and fences the old epoch", () => {
   const log = new Appended();
   log.append(batchOf(0, 1));
   log.append(batchOf(1, 1));
@@ -87,7 +87,7 @@ Deno.test("ProducerTable begins a new epoch at 0, and fences the old one", () =>
   assert.throws(() => log.append(batchOf(1, 1)), ProducerFencedError);
 });
 
-Deno.test("ProducerTable continues at 0 after sequence number 2^31 − 1", () => {
+Deno.test("ProducerTable wraps to 0 after sequence number 2^31 − 1", () => {
   const log = new Appended();
   const max = 2 ** 31 - 1;
   log.append(batchOf(max - 1, 1));
@@ -100,27 +100,27 @@ Deno.test("ProducerTable continues at 0 after sequence number 2^31 − 1", () =>
   assert.equal(reread(inside.table).accept(batchOf(max - 1, 4), { offset: 200, nowMs: 0 }), 100);
 });
 
-Deno.test("ProducerTable forgets producers after a day, and after an hour if there are many", () => {
+Deno.test("ProducerTable expires producers after a day, or after an hour if there are many", () => {
   const { table } = new Appended();
   const add = (id: number, nowMs: number) => {
     table.accept(batchOf(5, 1, { id: BigInt(id) }), { offset: id, nowMs });
-    table.keep();
+    table.commit();
   };
   add(1, 0);
   add(2, HOUR_MS);
-  table.forget(24 * HOUR_MS - 1);
+  table.expire(24 * HOUR_MS - 1);
   assert.equal(table.size, 2);
-  table.forget(24 * HOUR_MS);
+  table.expire(24 * HOUR_MS);
   assert.equal(table.size, 1);
   for (let id = 10; id < 11 + PRODUCERS_RETAINED; id++) add(id, 24 * HOUR_MS);
   assert.equal(table.size, PRODUCERS_RETAINED + 1, "only producer 2 was silent for an hour");
   for (let id = 0; id < 2 * PRODUCERS_RETAINED; id++) add(50_000 + id, 25 * HOUR_MS - 1);
   assert.equal(table.size, 3 * PRODUCERS_RETAINED + 1, "nobody is forgotten within an hour");
-  table.forget(25 * HOUR_MS);
+  table.expire(25 * HOUR_MS);
   assert.equal(table.size, 2 * PRODUCERS_RETAINED);
 });
 
-Deno.test("ProducerTable keeps few producers of a quiet partition, however many there were", () => {
+Deno.test("ProducerTable retains few producers on a low-traffic partition, however many it has had", () => {
   const log = new Appended();
   for (let hour = 0; hour < 24 * 90; hour++) {
     for (let i = 0; i < 4; i++) {
@@ -130,19 +130,19 @@ Deno.test("ProducerTable keeps few producers of a quiet partition, however many 
   assert.equal(log.table.size, 4 * 24);
 });
 
-Deno.test("ProducerTable.read() keeps how long producers were silent, and refuses malformed bytes", () => {
+Deno.test("ProducerTable.read() preserves idle times, and rejects malformed bytes", () => {
   const log = new Appended();
   log.append(batchOf(0), 0);
   const later = reread(log.table, 23 * HOUR_MS);
-  later.forget(24 * HOUR_MS - 1000);
+  later.expire(24 * HOUR_MS - 1000);
   assert.equal(later.size, 1);
-  later.forget(24 * HOUR_MS);
+  later.expire(24 * HOUR_MS);
   assert.equal(later.size, 0);
   const many = new ByteWriter().u32(2 ** 32 - 1).copy();
   assert.throws(() => ProducerTable.read(new ByteReader(many), 0), MalformedError);
 });
 
-/** What a producer does: its next batch, a repetition, a gap, or a new epoch. The log may refuse what it accepted. */
+/** A producer's action: its next batch, a duplicate, a gap, or a new epoch. The log may reject an accepted batch. */
 const step = fc.record({
   id: fc.constantFrom(1n, 2n ** 63n - 1n),
   back: fc.integer({ min: -1, max: 7 }),
@@ -152,7 +152,7 @@ const step = fc.record({
   isReread: fc.boolean(),
 });
 
-Deno.test("ProducerTable decides like a search through the whole log", () => {
+Deno.test("ProducerTable makes the same decisions as a scan of the complete log", () => {
   fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
     const log: (ReturnType<typeof batchOf> & { offset: number })[] = [];
     let table = new ProducerTable();
@@ -177,7 +177,7 @@ Deno.test("ProducerTable decides like a search through the whole log", () => {
       try {
         offset = table.accept(batch, { offset: end, nowMs: 0 });
       } catch {
-        // Refused.
+        // Rejected.
       }
       assert.equal(offset, expected ?? (isNext ? end : null));
       if (offset === end && isRefusedByLog) table.undo();
@@ -185,13 +185,13 @@ Deno.test("ProducerTable decides like a search through the whole log", () => {
         log.push({ ...batch, offset });
         end += batch.recordCount;
       }
-      table.keep();
+      table.commit();
       if (isReread) table = reread(table);
     }
   }));
 });
 
-Deno.test("ProducerTable has only so many open transactions, and names the oldest", () => {
+Deno.test("ProducerTable limits open transactions, and reports the oldest", () => {
   const table = new ProducerTable();
   const of = (id: number) => ({ producerId: BigInt(id), producerEpoch: 3, transaction: 9n });
   for (let id = 0; id < OPEN_TRANSACTIONS_MAX; id++) {
@@ -207,16 +207,16 @@ Deno.test("ProducerTable has only so many open transactions, and names the oldes
   assert.deepEqual([producerId, openFrom, openMs], [1n, 101, 20_004]);
 });
 
-Deno.test("ProducerTable.forget() soon drops many producers whose transactions have fenced all their batches", () => {
+Deno.test("ProducerTable.expire() quickly drops many producers whose transactions have fenced all their batches", () => {
   const table = new ProducerTable();
   for (let id = 0n; id < 2000n; id++) {
     table.found(batchOf(0, 1, { id }), { offset: 0, nowMs: 0 });
     const ended = { producerId: id, producerEpoch: id < 10n ? 0 : 1, transaction: 9n };
     table.recordTransaction(ended, { openFrom: null, nowMs: 0 });
   }
-  table.forget(60_000);
+  table.expire(60_000);
   assert.equal(table.size, 2000);
-  table.forget(HOUR_MS / 6);
+  table.expire(HOUR_MS / 6);
   assert.equal(table.size, 10);
 });
 
@@ -240,14 +240,14 @@ Deno.test("ProducerTable evicts the producers of the user that has the most", ()
   const accept = (id: number, tag: number) => {
     const batch = { ...batchOf(0, 1, { id: BigInt(id) }), leaderEpoch: tag };
     const offset = table.accept(batch, { offset: id, nowMs: id });
-    table.keep();
+    table.commit();
     return offset;
   };
   accept(0, -5);
   const writer = new ByteWriter();
   table.write(writer, 0);
   table = ProducerTable.read(new ByteReader(writer.view), 0);
-  // Nobody's: the other producer would be one of them if its tag were lost.
+  // Untagged producers. The other producer would be counted among them if its tag were lost.
   for (let id = 1; id <= 110_001; id++) accept(id, 0);
   assert.ok(table.size <= 100_002);
   assert.equal(table.accept(batchOf(0, 1, { id: 0n }), { offset: 200_000, nowMs: 200_000 }), 0);

@@ -1,6 +1,6 @@
 /**
- * Reads which transactions were aborted in a segment. Each record that aborts one names the one before it, so the lists
- * are read from the newest to the oldest.
+ * Reads a segment's aborted transactions. Each abort record links to the previous one, so the lists are read from
+ * newest to oldest.
  *
  * @module
  */
@@ -10,23 +10,23 @@ import { UnavailableError } from "../../common/mod.ts";
 import { BoundedLog, type LogSource } from "./bounded_log.ts";
 import { type AbortedRange, type AbortList, decodeControl, stepIn } from "./control_record.ts";
 
-/** With so many ranges a result ends, and names where to go on. It may have those of one more record. */
+/** Number of ranges at which a result ends with a continuation position. The last record's ranges may exceed it. */
 const RANGES_MAX = 16 * 1024;
 
-/** Which lists to read. */
+/** Specifies which abort lists to read. */
 export interface AbortListQuery {
-  /** Position of a committed record with a list, or the length of a sealed segment. */
+  /** Position of a committed record with an abort list, or the length of a sealed segment. */
   readonly position: number;
-  /** The position is that length. */
+  /** Whether `position` is the sealed length. */
   readonly isLength: boolean;
-  /** Lists before this position are known already. */
+  /** The caller already has the lists before this position. */
   readonly knownBefore: number;
 }
 
 /**
- * Returns the newest ranges, and perhaps some that are known.
+ * Returns the newest aborted ranges. They may overlap with those that the caller already has.
  *
- * @throws {UnavailableError} This replica lacks the records, or isn't aligned with the seal yet.
+ * @throws {UnavailableError} if the replica is missing the records, or isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readAborts(source: LogSource, wanted: AbortListQuery): Promise<AbortList> {
@@ -53,5 +53,5 @@ async function listAt(log: BoundedLog, position: number): Promise<AbortList> {
   const reader = new RecordReader(bytes);
   const aborts = reader.next() && reader.isControl ? stepIn(reader.payload())?.aborts : null;
   if (aborts) return aborts;
-  throw new UnavailableError(`this node's replica has no aborted transaction at ${position} yet`);
+  throw new UnavailableError(`the local replica has no abort record at position ${position} yet`);
 }

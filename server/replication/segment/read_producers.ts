@@ -1,5 +1,6 @@
 /**
- * Reads what a log says of its producers: the last table in it, and the batches, beginnings and ends behind that.
+ * Rebuilds producer state from a log: loads the last snapshot, and replays the batches and transaction records after
+ * it.
  *
  * @module
  */
@@ -12,18 +13,18 @@ import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, stepIn, tableIn } from "./control_record.ts";
 import { ProducerTable } from "./producer_table.ts";
 
-/** A sealed segment whose producers are asked for. */
+/** Describes a sealed segment whose producer state is requested. */
 export interface SealedEnd {
-  /** Number of positions. */
+  /** The sealed length, in log records. */
   readonly length: number;
   readonly baseOffset: number;
 }
 
 /**
- * Returns the table of producers at the end of a sealed segment. It is empty if the log has none, since the first batch
- * with a sequence number comes behind a table.
+ * Returns the producer table at the end of a sealed segment. It is empty if the log has no snapshot, since a snapshot
+ * precedes the first batch with a sequence number.
  *
- * @throws {UnavailableError} This replica isn't aligned with the seal yet.
+ * @throws {UnavailableError} if the replica isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readProducers(
@@ -37,8 +38,9 @@ export async function readProducers(
 }
 
 /**
- * Reads the table at the position `tableAt`, and applies all later records. Fails as {@link readProducers} does.
- * The table's ages count from `tableMs`, and the later records get the time `nowMs`. ⛔ Neither may be too early.
+ * Loads the snapshot at position `tableAt`, and replays all later records. Throws like {@link readProducers}. The
+ * snapshot's ages are relative to `tableMs`, and later records get the time `nowMs`. ⛔ If either time is too early,
+ * producers expire early.
  */
 export async function replayProducers(
   log: BoundedLog,
@@ -70,6 +72,6 @@ export async function replayProducers(
     }
     position += read.count;
   }
-  assertLocal(table !== null, "the log has the table that its last control record names");
+  assertLocal(table !== null, "the last control record must reference a producer table");
   return table;
 }

@@ -1,5 +1,5 @@
 /**
- * Reads the records with a partition's queues, and the parts of their lists.
+ * Reads a partition's queue state records and delay list parts.
  *
  * @module
  */
@@ -10,10 +10,11 @@ import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, queuesIn } from "./control_record.ts";
 
 /**
- * Returns what the record at `position` has; `null`: the last record with the queues. No bytes: there is none.
- * ⛔ For a record of changes, that is its snapshot and all changes up to it, concatenated.
+ * Returns the content of the record at `position`, or of the last queue state record if `position` is `null`. The
+ * result is empty if there is none. ⛔ For a change record, it is the snapshot followed by all changes up to that
+ * record.
  *
- * @throws {UnavailableError} This replica lacks the record, or isn't aligned with the seal yet.
+ * @throws {UnavailableError} if the replica is missing the record, or isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
 export async function readQueues(log: BoundedLog, position: number | null): Promise<Uint8Array> {
@@ -25,17 +26,17 @@ export async function readQueues(log: BoundedLog, position: number | null): Prom
     const reader = new RecordReader(read.bytes);
     assertLocal(
       reader.next() && reader.isControl,
-      "the log has the queues that a control record names",
+      "a queue state position must reference a control record",
     );
     const { bytes, previousAt } = queuesIn(reader.payload());
-    assertLocal(previousAt === null || previousAt < at, "changes follow the record they continue");
+    assertLocal(previousAt === null || previousAt < at, "a change record must link backward");
     chain.push(bytes.slice());
     at = previousAt;
   }
   return joinBytes(chain.reverse());
 }
 
-/** A record in a sealed segment of this length. `position`: `null` for the last one with the queues. */
+/** Identifies a record in a sealed segment of this length. A `null` position selects the last queue state record. */
 export interface SealedQueues {
   readonly length: number;
   readonly position: number | null;

@@ -1,10 +1,10 @@
 /**
- * Events that report what the code did, in the terms of `spec/Walrus.tla`. `tests/conformance/replication/` checks them
- * against the specification. An event is emitted at the moment at which its step has an effect on this node, and
- * before any other node can know of it.
+ * Trace events that map the code's steps to the actions of `spec/Walrus.tla`. `tests/conformance/replication/` checks
+ * them against the specification. An event is emitted when its step takes effect locally, before another node can
+ * observe it.
  *
- * Without a listener they cost nothing: emitters are optional and called as `emit?.({ … })`. Appends emit one event
- * per batch.
+ * Events cost nothing without a listener, because emitters are optional and called as `emit?.({ … })`. Appends emit one
+ * event per batch.
  *
  * @module
  */
@@ -15,66 +15,66 @@ import { parseSegmentLogName, type SegmentTarget } from "./segment_name.ts";
 
 /** Receives the events of one node. */
 export interface SegmentEvents {
-  /** `event`, and the bytes of its batch, are valid only until this returns. */
+  /** `event` and the bytes of its batch are valid only during this call. */
   emit(event: SegmentEvent): void;
 }
 
-/** Names a segment. */
+/** Identifies a segment. */
 interface Where {
   partition: string;
   segment: number;
 }
 
-/** A segment's log as it was when its node started. */
+/** The state of a segment's log at node startup. */
 export interface HeldLog extends Where {
   length: number;
   entries: number;
   isCertain: boolean;
 }
 
-/** The answer to a fence, as the recovering node received it. */
+/** A fence response, as received by the recovering node. */
 export interface ReceivedFenceResponse {
   node: number;
   length: number;
   isCertain: boolean;
 }
 
-/** What happens to one segment. Lengths and positions count control records too. */
+/** An event of one segment. Lengths and positions include control records. */
 export type EventOfSegment =
-  /** `OpenWriter`: this node epoch begins to write the segment. Its log has this length. */
+  /** `OpenWriter`: this node epoch starts to write the segment, whose log has this length. */
   | { kind: "openWriter"; length: number }
-  /** `AppendEntry`, `Take`: its writer appends. */
+  /** `AppendMessage`, `Consume`: the segment writer appends. */
   | { kind: "append"; position: number; batch: RecordBatch }
-  /** The writer accepts no more appends: the segment is full, or is to be rolled over for another reason. */
+  /** The writer stops accepting appends, because the segment is full or due for a rollover. */
   | { kind: "close" }
-  /** The writer appends, commits and seals nothing any more. */
+  /** The writer stops appending, committing and sealing. */
   | { kind: "abandon" }
-  /** `ReplicaAppend`: another replica appends what the writer streamed. */
+  /** `ReplicaAppend`: a follower appends records from the leader. */
   | { kind: "replicaAppend"; position: number; batch: RecordBatch }
   /** `CopyTail`, `CatchUp`: a replica appends records that it copied from another one. */
   | { kind: "copy"; position: number; batch: RecordBatch; from: number }
-  /** `Sync`, as the writer learns of it: records before this position are durable here by the partition's mode. */
+  /** `Sync`, as reported to the leader: the records before this position are durable under the fsync policy. */
   | { kind: "acknowledge"; length: number }
   /** `Sync` of copied records. */
   | { kind: "sync"; length: number }
-  /** `Commit`: appends before this position are answered. */
+  /** `Commit`: the appends before this position are committed. */
   | { kind: "commit"; length: number }
-  /** `Take`: the entries that were read for it, from `offset` in the partition on. */
+  /** `Consume`: the messages that were read for a `GET`, starting at partition offset `offset`. */
   | { kind: "take"; offset: number; batch: { bytes: Uint8Array } }
-  /** `DoNotWait`: a `GET` gets the answer "outcome unknown". Its move stands in the log. */
+  /** `TimeOutGet`: a `GET` fails with an unknown outcome. Its cursor move remains in the log. */
   | { kind: "doNotWait" }
   /**
-   * `Readable`: this node's replica was read, from `offset` in the segment on. `known`: how many entries of the
-   * segment are committed, as far as the node that decided on the read knows.
+   * `Readable`: the local replica was read, starting at segment offset `offset`. `known` is the segment's committed
+   * message count according to the node that issued the read.
    */
   | { kind: "read"; offset: number; known: number; batch: { bytes: Uint8Array } }
-  /** `TakeCount`: the leader is about to propose its seal. */
+  /** `ProposeRollover`: the leader is about to propose its seal. */
   | { kind: "takeCount"; count: number; length: number; cursor: number }
   /** `StartRecovery`: this node is about to propose `BeginSeal`. */
   | { kind: "startRecovery" }
   /** `Fence`: the fence is durable. */
   | { kind: "fence" }
-  /** `AnswerFence`: what a replica is about to answer. `cursor`: from its last control record. */
+  /** `HandleFence`: the response that a replica is about to send. `cursor` is from its last control record. */
   | {
     kind: "handleFence";
     length: number;
@@ -82,25 +82,25 @@ export type EventOfSegment =
     isCertain: boolean;
     cursor: number | null;
   }
-  /** `Decide`: the answers that a recovery continues with. */
+  /** `Decide`: the responses that a recovery bases its decision on. */
   | { kind: "decide"; answers: ReceivedFenceResponse[]; length: number; mayHaveLost: boolean }
   /** `ProposeSeal`: a recovery is about to propose its seal. */
   | { kind: "proposeSeal"; count: number; length: number; cursor: number; mayHaveLost: boolean }
-  /** An append failed on this node's disk. Its log has this length again. */
+  /** An append failed on the local disk, and the log was rolled back to this length. */
   | { kind: "takeBack"; length: number }
-  /** `Learn`: the records after the sealed length were cut. */
+  /** `Learn`: the records after the sealed length were truncated. */
   | { kind: "cut"; length: number }
-  /** A corrupt replica of a sealed segment is about to be deleted, to be copied again. */
+  /** A corrupt replica of a sealed segment is about to be deleted and copied again. */
   | { kind: "discard" }
   /** A replica that metadata no longer assigns to this node is about to be deleted. */
   | { kind: "delete" }
-  /** The discarded or deleted replica is gone. A new one may have begun meanwhile. */
+  /** A discard or delete has completed. A new replica may have been created in the meantime. */
   | { kind: "deleted" };
 
 /** Any event of a node. */
 export type SegmentEvent =
   | EventOfSegment & Where
-  /** `Restart`: a process starts, with what is on its disk. `run` is its node epoch. */
+  /** `Restart`: a process starts with these logs on disk. `run` is its node epoch. */
   | {
     kind: "restart";
     run: string;
@@ -109,26 +109,22 @@ export type SegmentEvent =
     logs: HeldLog[];
   }
   /**
-   * `Restart`: the fences, and the segments in which the node is uncertain. If `isCertain` is false, it is uncertain
-   * in all.
+   * `Restart`: the persisted fences and uncertain segments. If `isCertain` is false, all segments are uncertain.
    */
   | { kind: "remember"; fenced: Where[]; uncertain: Where[]; isCertain: boolean }
-  /** `Restart`: the node knows now in which segments it is uncertain. */
+  /** `Restart`: the node has determined its uncertain segments. */
   | { kind: "ready"; uncertain: Where[] }
-  /**
-   * `RefreshLease`: from here on this node may append to the segments that it leads by its present metadata, or to
-   * none.
-   */
+  /** `RefreshLease`: whether this node may now append to the segments that it leads according to its metadata. */
   | { kind: "refreshLease"; isHeld: boolean }
-  /** `CommitCommand`, `Learn`: the command at this index was applied. It had an effect, or was refused. */
+  /** `CommitCommand`, `Learn`: the command at this index was applied. `isDone` is false if it was rejected. */
   | { kind: "learn"; index: number; command: Command; isDone: boolean }
   /**
-   * `Learn`: everything up to this index, by a snapshot. `segments` counts deleted segments too, of partitions 0 only.
-   * `runs`: the node epoch of each node.
+   * `Learn`: a snapshot up to this index was installed. `segments` counts the segments of each topic's partition 0,
+   * including deleted ones. `runs` has each node's node epoch.
    */
   | { kind: "restore"; index: number; segments: number; sealing: number; runs: [number, string][] };
 
-/** The event for the start of a node with these logs. */
+/** Returns the event for a node that starts with these logs. */
 export function restartEvent(
   logs: readonly Log[],
   start: { run: string; incarnation: string; durability: Durability },
@@ -141,7 +137,7 @@ export function restartEvent(
   return { kind: "restart", ...start, logs: held };
 }
 
-/** The event for a snapshot of metadata. */
+/** Returns the event for an installed metadata snapshot. */
 export function restoreEvent(index: number, state: MetadataState): SegmentEvent {
   const { deleted, nodes, topics } = state;
   let segments = 0, sealing = 0;
@@ -155,10 +151,10 @@ export function restoreEvent(index: number, state: MetadataState): SegmentEvent 
   return { kind: "restore", index, segments, sealing, runs };
 }
 
-/** Emits events of one segment. Absent without a listener. */
+/** Emits the events of one segment. `undefined` if there is no listener. */
 export type SegmentEmitter = ((event: EventOfSegment) => void) | undefined;
 
-/** The emitter for one segment. The specification of replication doesn't have the logs that compaction writes. */
+/** Returns the emitter for a segment. Compacted logs have none, because the specification doesn't model them. */
 export function emitterOf(events: SegmentEvents | undefined, where: SegmentTarget): SegmentEmitter {
   if (events === undefined || where.generation) return undefined;
   const { partition, segment } = where;

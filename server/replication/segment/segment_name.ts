@@ -1,16 +1,16 @@
 /**
- * Names of segment replicas in a node's store, and how their logs are created.
+ * Naming and creation of replica logs in a node's log store.
  *
  * @module
  */
 
 import type { Durability, Log, LogStore } from "../../../storage/mod.ts";
 
-/** Which segment. */
+/** Identifies a segment's log. */
 export interface SegmentTarget {
   partition: string;
   segment: number;
-  /** Which of its logs: see `SegmentInfo.generation`. Default: 0. */
+  /** See `SegmentInfo.generation`. Default: 0. */
   generation?: number | undefined;
 }
 
@@ -19,20 +19,20 @@ const GENERATION_MARK = "~";
 const REPLACEMENT_PREFIX = "spare/";
 
 /**
- * The log of this node's replica of a segment. With `""`, a prefix of all such logs of a partition. Those of other
- * partitions can have it, too: `segment/logs/3/1` is segment 1 of `logs/3`.
+ * Returns the log name of a segment's replica. With `""`, returns the prefix of a partition's log names. That prefix
+ * can also match other partitions: `segment/logs/3/1` is segment 1 of `logs/3`.
  */
 export function segmentLogName(partition: string, segment: number | ""): string {
   return `${PREFIX}${partition}/${segment}`;
 }
 
-/** The same for any generation: `segment/logs/7~2` is a log that compaction wrote. */
+/** Returns the log name for any generation. For example, `segment/logs/7~2` was written by compaction. */
 export function logNameOf({ generation, partition, segment }: SegmentTarget): string {
   const name = segmentLogName(partition, segment);
   return generation ? `${name}${GENERATION_MARK}${generation}` : name;
 }
 
-/** The log that a segment has now. */
+/** Returns the target for a segment's current generation. */
 export function targetOf(
   partition: string,
   { generation, number: segment }: { number: number; generation?: number },
@@ -40,12 +40,12 @@ export function targetOf(
   return generation ? { partition, segment, generation } : { partition, segment };
 }
 
-/** Whether a log is a replica of a segment. Quicker than {@link parseSegmentLogName} for a hundred thousand logs. */
+/** Whether a log is a segment replica. Faster than {@link parseSegmentLogName}, which matters with 100,000 logs. */
 export function isSegmentLogName(name: string): boolean {
   return name.startsWith(PREFIX);
 }
 
-/** The inverse of {@link logNameOf}. `null` for a log that is no segment. */
+/** The inverse of {@link logNameOf}. Returns `null` if the log isn't a segment replica. */
 export function parseSegmentLogName(name: string): SegmentTarget | null {
   if (!isSegmentLogName(name)) return null;
   const slash = name.lastIndexOf("/");
@@ -53,17 +53,17 @@ export function parseSegmentLogName(name: string): SegmentTarget | null {
   return targetOf(name.slice(PREFIX.length, slash), { number: number!, generation });
 }
 
-/** The log of a new copy, which is to replace a corrupt replica. */
+/** Returns the log name of the new copy that replaces a corrupt replica. */
 export function replacementLogName(target: SegmentTarget): string {
   return `${REPLACEMENT_PREFIX}${logNameOf(target)}`;
 }
 
-/** The name of the replica that a replacement log is for. `null` for any other log. */
+/** Returns the name of the replica that a replacement log is for, or `null` for any other log. */
 export function replicaOfReplacement(name: string): string | null {
   return name.startsWith(REPLACEMENT_PREFIX) ? name.slice(REPLACEMENT_PREFIX.length) : null;
 }
 
-/** This node's replica of a segment. Creates it if it doesn't exist. `durability` null: the node's default. */
+/** Opens the local replica of a segment, and creates it if needed. A `null` durability selects the node's default. */
 export function openSegmentLog(
   store: LogStore,
   target: SegmentTarget,
@@ -72,7 +72,7 @@ export function openSegmentLog(
   return openReplicaLog(store, logNameOf(target), durability);
 }
 
-/** The same by the log's name, which may be that of a replacement. */
+/** Like {@link openSegmentLog}, but by log name, which may be the name of a replacement. */
 export function openReplicaLog(
   store: LogStore,
   name: string,

@@ -1,7 +1,7 @@
 /**
- * Turns events of segments into plain values, which can be stored, written as JSON lines, and checked elsewhere. A
- * record becomes a number, as in `spec/Walrus.tla`: an entry is positive (a hash of its payload), and a move of the
- * shared cursor to offset k is −(k + 1).
+ * Converts segment events to plain values, which can be stored, written as JSON lines, and checked offline. A record
+ * becomes a number, as in `spec/Walrus.tla`: a message is a positive hash of its payload, and a move of the shared
+ * cursor to offset k is −(k + 1).
  *
  * @module
  */
@@ -22,7 +22,7 @@ export type TraceEvent =
   & { node: number }
   & (Plain<SegmentEvent> | { /** Reported by the test that killed the process. */ kind: "crash" });
 
-/** Turns events into plain values and passes them on. */
+/** Converts one node's events to plain values, and forwards them to a sink. */
 export class SegmentTrace implements SegmentEvents {
   readonly #node: number;
   readonly #sink: (event: TraceEvent) => void;
@@ -59,7 +59,7 @@ function recordsOf(bytes: Uint8Array): number[] {
   return records;
 }
 
-/** The number that stands for an entry with this payload. */
+/** Returns the number that represents a message with this payload. */
 export function recordOfEntry(bytes: Uint8Array, start: number, end: number): number {
   let hash = FNV_OFFSET;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, FNV_PRIME);

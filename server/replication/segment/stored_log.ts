@@ -1,5 +1,5 @@
 /**
- * A sealed segment's log in the bucket, as its readers see it. `server/features/backup/` implements this, on nodes that have a bucket.
+ * The read interface for sealed segments in the bucket. `server/features/backup/` implements it on nodes with a bucket.
  *
  * @module
  */
@@ -11,22 +11,23 @@ import type { LogSource } from "./bounded_log.ts";
 import type { Digest } from "./digest.ts";
 import type { SegmentTarget } from "./segment_name.ts";
 
-/** Stands for the bucket where a node is the source of a copy. No node has this id. ⛔ It counts for no majority. */
+/** The pseudo node id of the bucket as a copy source. No node has this id. ⛔ It never counts toward a quorum. */
 export const BUCKET = 0;
 
-/** Each call fails with an {@link UnavailableError} if the bucket doesn't give the records within some seconds. */
+/** A segment's log in the bucket. Each call throws {@link UnavailableError} if the bucket times out (some seconds). */
 export interface StoredLog extends LogSource {
-  /** `maxRecords` counts offsets here. ⛔ The bytes are shared, and valid only in this turn of the event loop: copy them. */
+  /** Here `maxRecords` counts offsets. ⛔ Copy the bytes: they are shared, and valid only in this event loop turn. */
   readFromOffset: Log["readFromOffset"];
-  /** As the object's index has it. */
+  /** Returns the digest from the object's index. */
   digest(): Promise<Digest>;
-  /** The offsets in the segment among which its largest timestamp reaches this time; `null`: it never does. */
+  /** Returns the segment offset range in which the maximum timestamp first reaches `timestampMs`, or `null`. */
   offsetsAt(timestampMs: number): Promise<{ start: number; end: number } | null>;
 }
 
 /**
- * Opens a log; `null`: metadata doesn't say that the bucket has it. With `isNonBlocking` a call that would have to wait fails at
- * once, with a {@link WouldBlockError}. `known` is the segment as the caller has found it: metadata lacks it if it is folded.
+ * Opens a log in the bucket, or returns `null` if metadata doesn't list it as uploaded. With `isNonBlocking`, a call
+ * that would wait throws {@link WouldBlockError}. `known` supplies the segment if it is folded, and so absent from
+ * metadata.
  */
 export type StoredLogs = (
   target: SegmentTarget,
@@ -36,51 +37,53 @@ export type StoredLogs = (
 /** The segments of a folded range, from its manifest. */
 export interface RangeSegments {
   all(): FoldedSegment[];
-  /** The segments whose largest timestamp is unknown, or at least this one. Each is decoded when it is taken. */
+  /** Yields the segments whose maximum timestamp is unknown, or at least `timestampMs`. They are decoded lazily. */
   reaching(timestampMs: number): Iterable<FoldedSegment>;
-  /** Returns the segment with this offset, which is in the range. */
+  /** Returns the segment that contains `offset`, which must be in the range. */
   at(offset: number): FoldedSegment;
-  /** `undefined`: it was dropped without entries, or compaction has joined it to an earlier one. */
+  /** Returns `undefined` if the segment was dropped as empty, or compaction merged it into an earlier one. */
   withNumber(number: number): FoldedSegment | undefined;
-  /** The segments that have aborted a transaction which may have an offset in `[start, end)`. */
+  /** Returns the segments with an aborted transaction that may overlap `[start, end)`. */
   aborting(offsets: { start: number; end: number }): FoldedSegment[];
 }
 
-/** Reads the manifest of a folded range. It fails as the calls of a {@link StoredLog} do. */
+/** Reads the manifest of a folded range. Throws like the calls of a {@link StoredLog}. */
 export type Manifests = (
   folded: { partition: PartitionInfo; range: FoldedRange },
   options?: { isNonBlocking?: boolean | undefined },
 ) => Promise<RangeSegments>;
 
-/** Reads the manifest of a folded range. `manifests`: `undefined` on a node without a bucket. */
+/** Reads the manifest of a folded range. Throws if `manifests` is `undefined`, as on a node without a bucket. */
 export async function mustReadManifest(
   manifests: Manifests | undefined,
   ...[folded, options]: Parameters<Manifests>
 ): Promise<RangeSegments> {
   if (manifests !== undefined) return await manifests(folded, options);
   throw new UnavailableError(
-    `segment ${folded.range.number} of ${folded.partition.name} is to be read from the bucket, which is unknown to ` +
-      "this node: start it with --bucket",
+    `failed to read segment ${folded.range.number} of ${folded.partition.name} from the bucket: ` +
+      "no bucket is configured; start this node with --bucket",
   );
 }
 
-/** The records are in flight to this node: from the bucket, or from the leader. */
+/** A non-blocking read needs records that are still in flight from the bucket or the leader. */
 export class WouldBlockError extends UnavailableError {
-  /** @param arrival Resolves when another attempt may succeed. */
+  /** @param arrival Resolves when a retry may succeed. */
   constructor(readonly arrival: Promise<void>) {
-    super("the messages are on their way to this node");
+    super("the messages are still being fetched");
   }
 }
 
-/** Opens a log that the bucket must have. `logs`: `undefined` on a node without one. @throws {UnavailableError} */
+/** Opens a log that must be in the bucket. `logs` is `undefined` on a node without one. @throws {UnavailableError} */
 export function mustBeStored(
   logs: StoredLogs | undefined,
   ...[target, options]: Parameters<StoredLogs>
 ): StoredLog {
   const log = logs?.(target, options);
   if (log) return log;
-  const why = logs ? "has no such log" : "is unknown to this node: start it with --bucket";
+  const why = logs
+    ? "it is not uploaded"
+    : "no bucket is configured; start this node with --bucket";
   throw new UnavailableError(
-    `segment ${target.segment} of ${target.partition} is to be read from the bucket, which ${why}`,
+    `failed to read segment ${target.segment} of ${target.partition} from the bucket: ${why}`,
   );
 }

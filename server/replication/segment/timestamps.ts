@@ -6,7 +6,7 @@
 
 import { type Log, RecordReader } from "../../../storage/mod.ts";
 
-/** The largest timestamp of a log; -1 if its last message has none. */
+/** Returns the maximum timestamp of a log, or -1 if its last message has none. */
 export async function largestTimestampOf(log: Log): Promise<number> {
   if (log.endOffset === log.startOffset) return -1;
   const { bytes } = await log.readFromOffset(log.endOffset - 1, { maxBytes: 1, maxRecords: 1 });

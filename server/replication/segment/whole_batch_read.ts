@@ -1,9 +1,9 @@
 /**
  * Reads a segment's log for another replica.
  *
- * ⛔ Each read ends where an append ended. A client's batch is one append. So a replica that only gets whole appends
- * has only whole batches at every moment, and so has the sealed segment, since a recovery takes the length of one
- * replica. If a batch were sent in two messages, its leader could die between them, and half of it would be sealed.
+ * ⛔ Every read ends at an append boundary, and a client's batch is one append. Replicas therefore contain only complete
+ * batches, and so does the sealed segment, since a recovery uses one replica's length. If a batch were split across two
+ * requests, the leader could fail between them, and half of the batch would be sealed.
  *
  * @module
  */
@@ -11,8 +11,8 @@
 import type { Log, RecordBatch } from "../../../storage/mod.ts";
 
 /**
- * Records from `position` on, control records included: about `maxBytes` of them, or more if one append is longer.
- * None at the log's end. `maxRecords` must itself be the end of an append.
+ * Reads about `maxBytes` of records starting at `position`, including control records. Returns more if one append is
+ * larger, and nothing at the log end. `maxRecords` must end at an append boundary.
  */
 export async function readWholeBatches(
   log: Pick<Log, "read">,
@@ -25,7 +25,7 @@ export async function readWholeBatches(
   const parts: RecordBatch[] = [run];
   let count = run.count;
   while (run.isContinued && count < maxRecords) {
-    // Read one frame at a time: after the batch's end, another batch of several frames may begin.
+    // Read one frame at a time, because another multi-frame append may follow this one.
     const rest = { maxBytes: 1, maxRecords: maxRecords - count, wholeFrames: true };
     run = await log.read(position + count, rest);
     if (run.count === 0) break;

@@ -4,10 +4,10 @@ import { readWholeBatches } from "./whole_batch_read.ts";
 import { simulatedStore } from "../../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
 
-Deno.test("readWholeBatches() ends where an append ended, however little is requested", async () => {
+Deno.test("readWholeBatches() ends at an append boundary, however few bytes are requested", async () => {
   const { clock, store } = await simulatedStore("whole");
   const log = store.create("log");
-  // It is longer than a staging buffer, so it takes several frames.
+  // It is larger than a staging buffer, so it spans several frames.
   const builder = new RecordBatchBuilder();
   for (let index = 0; index < 200; index++) {
     builder.add(new Uint8Array(100).fill(index), 0, 100, "entry");
@@ -24,7 +24,7 @@ Deno.test("readWholeBatches() ends where an append ended, however little is requ
   await clock.settle(store.close());
 });
 
-Deno.test("readWholeBatches() brings little more than the longest append, wherever it begins", async () => {
+Deno.test("readWholeBatches() returns little more than the largest append, from any position", async () => {
   const { clock, store } = await simulatedStore("bound");
   const log = store.create("log");
   const append = (records: number) => {
@@ -33,7 +33,7 @@ Deno.test("readWholeBatches() brings little more than the longest append, wherev
     return log.append(builder.copy());
   };
   const sizes = [3, 2, 200, 4, 1, 1, 150, 5, 200, 2, 2, 200];
-  // All are in one commit, so short ones share frames with the ends of long ones.
+  // All appends are in one commit, so small ones share frames with the ends of large ones.
   const starts = await clock.settle(Promise.all(sizes.map(append)));
   const [maxBytes, longest] = [1000, 200 * 104];
   const lengths: number[] = [];
@@ -42,7 +42,7 @@ Deno.test("readWholeBatches() brings little more than the longest append, wherev
     lengths.push(bytes.length);
   }
   const most = Math.max(...lengths);
-  assert.ok(most > longest, "it has more than that append: config.ts must leave room for it");
+  assert.ok(most > longest, "it has more than that append: config.ts must leave diskSpace for it");
   assert.ok(most <= maxBytes + longest + TINY_LIMITS.frameBytesTarget, `${lengths}`);
   await clock.settle(store.close());
 });

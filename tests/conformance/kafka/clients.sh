@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Programs with nine Kafka clients, against a running server: clients.sh BOOTSTRAP [CLIENT…]
-# Each creates a topic, writes 1,000 messages with each of its codecs, and reads them in a group of two, which restarts.
-# It must get each message exactly once and in order (clients/check.py). With the suffix -848 a client uses the protocol
-# of KIP-848: the server assigns partitions.
+# Smoke tests for nine Kafka clients against a running server: clients.sh BOOTSTRAP [CLIENT…]
+# Each client creates a topic, produces 1,000 messages with each of its codecs, and consumes them in a two-member group
+# that restarts. It must receive each message exactly once and in order (clients/check.py). The suffix -848 selects the
+# consumer protocol of KIP-848, in which the server assigns the partitions.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: clients.sh BOOTSTRAP [CLIENT…]}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Eight Kafka clients read a compacted topic to its end, against a running server: compacted.sh BOOTSTRAP [CLIENT…]
-# It has gaps at the beginning, in the middle and right before the last message. clients/compacted.py writes it, waits
-# until it is compacted, and judges.
+# Eight Kafka clients consume a compacted topic from a running server: compacted.sh BOOTSTRAP [CLIENT…]
+# The topic has gaps at the start, in the middle and just before the last message. clients/compacted.py fills it, waits
+# for compaction, and verifies the output.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: compacted.sh BOOTSTRAP [CLIENT…]}
@@ -25,7 +25,7 @@ for client; do
   codecs=all
   case $client in
     java) tools='java mvn' ready=kafka_jars dir=$CACHE run=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$CACHE/kafka/libs/*" "$HERE/clients/Compacted.java") ;;
-    # These need more packages for other codecs.
+    # These clients need additional packages for other codecs.
     kafkajs | platformatic) tools='node npm' ready=node_ready dir=$CACHE/node run=(node "$HERE/clients/compacted.mjs" "$client") codecs=gzip ;;
     sarama | *-go) tools=go ready=go_ready dir=$CACHE/go-compacted run=(./compacted "$client") ;;
     *) tools=python3 ready=true dir=$CACHE run=("${judge[@]}" "$client") ;;

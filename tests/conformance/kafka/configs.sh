@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Kafka's own tools change and read settings of a running server: configs.sh BOOTSTRAP [nodes|groups|topics]…
+# Alters and describes settings of a running server with Kafka's tools: configs.sh BOOTSTRAP [nodes|groups|topics]…
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: configs.sh BOOTSTRAP [nodes|groups|topics]…}
@@ -12,7 +12,7 @@ name=configs$(date +%s)
 tool() { timeout 600 $KAFKA_JAVA -XX:TieredStopAtLevel=1 "$1" --bootstrap-server "$bootstrap" "${@:2}" 2>&1; }
 configs() { tool org.apache.kafka.tools.ConfigCommand --entity-type "$@"; }
 topic() { tool org.apache.kafka.tools.TopicCommand --topic "$name" "$@"; }
-# shows PATTERN COMMAND…: its output must match
+# shows PATTERN COMMAND…: succeeds if the command's output matches the pattern
 shows() {
   said=$("${@:2}")
   grep -qPz "$1" <<<"$said"
@@ -24,7 +24,7 @@ nodes() {
     shows 'DYNAMIC_BROKER_CONFIG:log.roll.ms=8000000, DYNAMIC_DEFAULT_BROKER_CONFIG:log.roll.ms=7000000' configs brokers --describe &&
     shows Completed configs brokers --entity-name 1 --alter --delete-config log.roll.ms &&
     shows Completed configs brokers --entity-default --alter --delete-config log.roll.ms &&
-    shows 'is not supported' configs brokers --entity-default --alter --add-config num.io.threads=9
+    shows 'unsupported setting num.io.threads' configs brokers --entity-default --alter --add-config num.io.threads=9
 }
 
 groups() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# franz-go's own integration tests, against a running server:
+# Runs franz-go's integration tests against a running server:
 #   franz_go.sh BOOTSTRAP [core|groups|txn|share|all|TEST…]
-# KGO_TEST_CHAOS=1 cuts each client connection after 0.5 to 1.5 s. KGO_TEST_RECORDS: size of the chains (10000).
+# KGO_TEST_CHAOS=1 drops each client connection after 0.5 to 1.5 s. KGO_TEST_RECORDS sets the record count (10000).
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: franz_go.sh BOOTSTRAP [core|groups|txn|share|all|TEST…]}
@@ -9,7 +9,7 @@ shift
 VERSION=v1.22.4
 need go python3
 
-# Every test of pkg/kgo that fails without a server. The module's other tests need none.
+# The tests of pkg/kgo that require a server.
 core='TestPing TestIssue1034 TestIssue325 TestConsumeRegex TestIssue337 TestDirectPartitionPurge TestIssue434 TestAddRemovePartitions
   TestPauseIssue489 TestPauseIssueOct2023 TestIssue648 TestIssue810 TestIssue865 TestIssueFetchLargerThanBrokerMaxReadBytes TestPooling TestHookPollStart
   TestConsumeMaxDecompressBatchBytes TestClient_Produce TestClient_ProduceLargeMessages TestIssue769 TestIssue831
@@ -36,7 +36,7 @@ fi
 logs=$(mktemp -d)
 export KGO_SEEDS=$bootstrap KGO_TEST_RF=1 KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-10000} KGO_TEST_MAX_TOPIC_PARTS=3 KGO_LOG_LEVEL=${KGO_LOG_LEVEL:-none}
 
-# run LOG SECONDS TEST…: some of the tests run side by side in one process.
+# run LOG SECONDS TEST…: runs tests in one process, some of them concurrently.
 run() {
   local log=$1 limit=$2
   shift 2
@@ -52,7 +52,7 @@ limit=$((SECONDS_MAX > SECONDS ? SECONDS_MAX - SECONDS : 1))
 run "$logs/all.log" $((limit < 600 ? limit : 600)) $wanted
 for name in $tests; do
   log=$logs/all.log
-  # A panic or the time limit ends all tests at once. Those without a verdict get a process of their own.
+  # A panic or a timeout aborts all tests in the process. Rerun each test without a result in its own process.
   if [ -z "$(verdict_of "$log" "$name")" ]; then
     may_run "$name" || continue
     log=$logs/$name.log

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Installs what the quick start and the guides use: install.sh [kcat] [java] [python] [go] [node] [connect] [debezium] [s3] [versitygw]
-# Their test (tests/docs/quickstart_test.ts) runs without a network. Names what can't be installed, and then fails.
+# Installs the dependencies of the quick start and the guides:
+#   install.sh [kcat] [java] [python] [go] [node] [connect] [debezium] [s3] [versitygw]
+# Their test (tests/docs/quickstart_test.ts) runs offline. Reports each component that cannot be installed, and fails.
 set -u
 . "$(dirname "$0")/lib.sh"
 [ $# -gt 0 ] || set -- kcat java python go node connect debezium s3
 
-# Go's own cache gets the modules, and what is compiled from them.
+# Fills Go's module cache and build cache.
 franz_go_ready() {
   local dir
   dir=$(mktemp -d)
@@ -13,7 +14,7 @@ franz_go_ready() {
     go mod init install && go get github.com/twmb/franz-go/pkg/kgo@v1.22.4 && nice -n 10 go build -p 1 -o install .)
 }
 
-# What the guides use of Kafka's download, in the same places. The file connectors of 4.4.0 can't be had.
+# Recreates the parts of Kafka's distribution that the guides use. The file connectors of 4.4.0 are not available.
 connect_ready() {
   local dir=$CACHE/guides/kafka
   maven_jars "$dir" org.apache.kafka:{connect-runtime,connect-json,connect-file,kafka-streams}:4.3.1 \
@@ -31,7 +32,8 @@ debezium_ready() {
     maven_jars "$dir" io.debezium:debezium-connector-postgres:3.7.1.Final && touch "$dir/ok"
 }
 
-# A server for the tests of the bucket. The other one, versitygw, takes minutes to build: it is installed only if it is named.
+# An S3 server for the bucket tests. The alternative, versitygw, takes minutes to build, and is installed only on
+# request.
 s3_ready() { [ -x "$CACHE/s3/gofakes3" ] || GOBIN=$CACHE/s3 nice -n 10 go install github.com/johannesboyne/gofakes3/cmd/gofakes3@v1.2.0; }
 versitygw_ready() { [ -x "$CACHE/s3/versitygw" ] || GOBIN=$CACHE/s3 nice -n 10 go install github.com/versity/versitygw/cmd/versitygw@v1.8.0; }
 

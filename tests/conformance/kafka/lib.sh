@@ -1,37 +1,37 @@
 # shellcheck shell=bash
-# Shared by the suites beside it: results, the time limit, and Kafka's own tools.
+# Shared functions of the suites: result reporting, the time limit, and Kafka's command-line tools.
 
-# What is downloaded and built stays here. Worktrees share it.
+# Cache for downloads and builds, shared by all worktrees.
 CACHE=${CACHE:-$HOME/.cache/walrus-checks}
 KAFKA=4.4.0
 NO_LOG=org.slf4j:slf4j-nop:1.7.36
-# Seconds since the start of the script after which no test is started.
+# No test starts later than this many seconds after the script.
 SECONDS_MAX=${SECONDS_MAX:-86400}
-# Tests that are not run, separated by spaces.
+# Space-separated names of tests to skip.
 LEFT_OUT=${LEFT_OUT:-}
-# shellcheck disable=SC2034 # the scripts use it
+# shellcheck disable=SC2034 # used by the suites
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 mkdir -p "$CACHE"
-# Exit code of a script that could not download or build its suite (EX_UNAVAILABLE). main.ts knows it.
+# Exit code for a suite that failed to download or build (EX_UNAVAILABLE). Must match main.ts.
 NOT_INSTALLED=69
 pass=0 fail=0 skip=0
 
-# report PASS|FAIL|SKIP NAME SECONDS [WHY]: one line for one test. results.ts reads it.
+# report PASS|FAIL|SKIP NAME SECONDS [REASON]: prints the result of one test, which results.ts parses.
 report() {
   case $1 in PASS) pass=$((pass + 1)) ;; FAIL) fail=$((fail + 1)) ;; SKIP) skip=$((skip + 1)) ;; esac
   printf '%s  %-44s %4ss  %s\n' "$1" "$2" "$3" "${4:-}"
 }
 
-# finish: the last line and the exit code
+# finish: prints the summary, and returns the exit status.
 finish() {
   echo "$pass passed, $fail failed, $skip skipped"
   [ "$fail" = 0 ] && [ "$pass" -gt 0 ]
 }
 
-# may_run NAME: whether the test is wanted, and there is time for it. Otherwise reports it as skipped.
+# may_run NAME: succeeds if the test is selected and time remains. Otherwise reports it as skipped.
 may_run() {
   if [[ " $LEFT_OUT " = *" $1 "* ]]; then
-    report SKIP "$1" 0 'left out'
+    report SKIP "$1" 0 'excluded'
     return 1
   fi
   [ "$SECONDS" -lt "$SECONDS_MAX" ] && return
@@ -39,7 +39,7 @@ may_run() {
   return 1
 }
 
-# build NAME COMMAND…: runs a command that prepares the tests, at most until SECONDS_MAX. Ends the script if it fails.
+# build NAME COMMAND…: runs a setup command, until SECONDS_MAX at most. Exits the script if the command fails.
 build() {
   local name=$1 limit=$((SECONDS_MAX > SECONDS ? SECONDS_MAX - SECONDS : 1))
   shift
@@ -49,7 +49,7 @@ build() {
   exit
 }
 
-# missing_tool TOOL…: names the first tool that this machine lacks. Fails if it has all.
+# missing_tool TOOL…: prints the first tool that is not installed. Fails if all are installed.
 missing_tool() {
   local tool
   for tool; do
@@ -58,7 +58,7 @@ missing_tool() {
   return 1
 }
 
-# need TOOL…: ends the script if this machine lacks one of the tools.
+# need TOOL…: exits the script if one of the tools is not installed.
 need() {
   local why
   why=$(missing_tool "$@") || return 0
@@ -67,7 +67,7 @@ need() {
   exit
 }
 
-# What the suites and the documents need is installed once, by these functions.
+# The following functions install the dependencies of the suites and the documentation tests, once.
 
 python_ready() {
   [ -e "$CACHE/venv/ok" ] && return
@@ -83,10 +83,10 @@ kcat_ready() {
 node_ready() {
   [ -e "$CACHE/node/ok" ] && return
   mkdir -p "$CACHE/node" && (cd "$CACHE/node" && nice -n 10 npm install --silent --no-audit --no-fund \
-    kafkajs@2.2.4 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 && touch ok) # the last that runs on Node 20
+    kafkajs@2.2.4 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 && touch ok) # the last version that runs on Node 20
 }
 
-# maven_jars FOLDER GROUP:ARTIFACT:VERSION…: libraries with all that they need, in FOLDER/libs
+# maven_jars DIR GROUP:ARTIFACT:VERSION…: downloads libraries and their dependencies to DIR/libs.
 maven_jars() {
   [ -e "$1/downloaded" ] && return
   mkdir -p "$1"
@@ -100,14 +100,14 @@ POM
     touch "$1/downloaded"
 }
 
-# kafka_jars: Kafka's tools and the Java client. $CACHE/kafka is the folder of this version.
+# kafka_jars: downloads Kafka's tools and the Java client. $CACHE/kafka links to the directory of this version.
 kafka_jars() {
   ln -sfn "kafka-$KAFKA" "$CACHE/kafka"
   maven_jars "$CACHE/kafka-$KAFKA" "org.apache.kafka:kafka-tools:$KAFKA" "$NO_LOG"
 }
 
-# kafka_tools BOOTSTRAP: sets KAFKA_JAVA to the command that runs a class of Kafka's tools. An archive of loaded classes
-# makes each start three times as cheap.
+# kafka_tools BOOTSTRAP: sets KAFKA_JAVA to the command that runs a class of Kafka's tools. A class data sharing archive
+# makes each start three times faster.
 kafka_tools() {
   local dir=$CACHE/kafka-$KAFKA
   kafka_jars || return

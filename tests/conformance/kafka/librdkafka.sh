@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# librdkafka's own integration tests, against a running server:
+# Runs librdkafka's integration tests against a running server:
 #   librdkafka.sh BOOTSTRAP [quick|all|NUMBER[:SUBTEST]…]
-# The numbers, and what Kafka 4.4.0 made of them, are in librdkafka_kafka44.tsv. The server creates topics by itself,
-# with 4 partitions. SCENARIO=noautocreate is for tests that want a server that doesn't.
+# librdkafka_kafka44.tsv lists the test numbers and their results on Kafka 4.4.0. The server must auto-create topics
+# with 4 partitions. Use SCENARIO=noautocreate for tests that require auto-creation to be disabled.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: librdkafka.sh BOOTSTRAP [quick|all|NUMBER[:SUBTEST]…]}
@@ -12,7 +12,7 @@ need cargo g++ make python3
 table=$HERE/librdkafka_kafka44.tsv
 [ $# -gt 0 ] || set -- quick
 
-# The source comes with the crate rdkafka-sys. -O0 halves the time that it takes to build.
+# The source comes from the crate rdkafka-sys. -O0 halves the build time.
 source=$CACHE/librdkafka-$VERSION
 runner=$source/tests/test-runner
 if [ ! -x "$runner" ]; then
@@ -22,7 +22,7 @@ if [ ! -x "$runner" ]; then
   (cd "$crate" && cargo fetch -q) || exit "$NOT_INSTALLED"
   rm -rf "$source"
   cp -r "$(ls -d "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/rdkafka-sys-"$VERSION"/librdkafka | head -n 1)" "$source"
-  # Topics with the server's own number of replicas, not 3: one broker is enough.
+  # Use the server's default replication factor instead of 3, so that one broker suffices.
   sed -i -E 's/(create_topic\w*\(.*), 3(, 5000)?\);/\1, -1\2);/' "$source"/tests/{0103-transactions.c,0107-topic_recreate.c,0111-delay_create_topics.cpp}
   echo "building librdkafka and its tests, once: $source/build.log"
   # shellcheck disable=SC2016
@@ -39,14 +39,14 @@ for set; do
   esac
 done
 
-# No -Q: it skips half of the subtests and still says PASSED.
+# Do not use -Q: it skips half of the subtests and still reports PASSED.
 logs=$(mktemp -d)
-# The tests have time limits of their own, which a busy machine would miss.
+# The tests have their own timeouts, which a busy host would exceed.
 printf 'bootstrap.servers=%s\ntest.timeout.multiplier=5\n' "$bootstrap" >"$logs/test.conf"
 export LD_LIBRARY_PATH=$source/src:$source/src-cpp RDKAFKA_TEST_CONF=$logs/test.conf TEST_KAFKA_VERSION=4.4.0 TEST_SCENARIO=${SCENARIO:-default}
 cd "$logs" || exit 2
 
-# Some tests create their topics by bin/kafka-topics.sh.
+# Some tests create their topics with bin/kafka-topics.sh.
 by_hand() {
   kafka_tools "$bootstrap" && mkdir -p bin &&
     printf '#!/bin/sh\nexec %s org.apache.kafka.tools.TopicCommand "$@"\n' "$KAFKA_JAVA" >bin/kafka-topics.sh && chmod +x bin/kafka-topics.sh
@@ -66,9 +66,9 @@ for name in $numbers; do
   code=${PIPESTATUS[0]}
   title=$(grep -oE "Running test ${number}_\w+" "$log" | head -n 1 | cut -d' ' -f3)
   title=${title:-$number}$subtest
-  # At its end a table: "| 0019_list_groups | PASSED | 6.552s |"; most failures end in an assertion and show none.
+  # The log ends with a table: "| 0019_list_groups | PASSED | 6.552s |". Most failures abort before it is printed.
   if [ "$code" = 124 ]; then
-    report FAIL "$title" $((SECONDS - start)) "over its limit of $limit s ($log)"
+    report FAIL "$title" $((SECONDS - start)) "timed out after $limit s ($log)"
   elif [ "$code" != 0 ]; then
     report FAIL "$title" $((SECONDS - start)) "$(grep -A1 '^### Test' "$log" | sed -n 2p | cut -c1-140) ($log)"
   elif grep -qE "^\| *${number}_.* PASSED " "$log" && { [ -z "$subtest" ] || grep -q ': PASS (' "$log"; }; then

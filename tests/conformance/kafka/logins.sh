@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Logins of Kafka clients, against a running server: logins.sh BOOTSTRAP [CLIENT…]
-# The server has the user orders-app with the password sesame. It may create, write and read topics that begin with
-# "orders", and read groups that begin with "billing", and nothing else. CA_FILE: the certificate authority, if the
-# server uses TLS.
+# Tests SASL authentication of Kafka clients against a running server: logins.sh BOOTSTRAP [CLIENT…]
+# The server must have the user orders-app with the password sesame. Its only ACLs are create, write and read on topics
+# with the prefix "orders", and read on groups with the prefix "billing". If the server uses TLS, set CA_FILE to the CA
+# certificate.
 #
-# Each program (clients/login.*) prints a line for each case: its name, a tab, and "ok" or what the client says.
+# Each program (clients/login.*) prints one line per case: the name, a tab, and either "ok" or the client's error.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: logins.sh BOOTSTRAP [CLIENT…]}
@@ -18,14 +18,14 @@ go_ready() {
     go get "$module/pkg/kgo@v1.22.4" && nice -n 10 go build -p 1 -o login .)
 }
 
-# judge: reads a program's lines. Prints what is wrong with them.
+# judge: reads a program's output, and prints the failed cases.
 judge() {
   awk -F '\t' '
     { cases++ }
     /^(write|read) / && $2 != "ok" { print; next }
-    # Who reads the log must see what to change.
-    /^wrong password/ && tolower($2) !~ /wrong password|authentication failed/ { print; next }
-    /^missing right/ && tolower($2) !~ /authoriz/ { print }
+    # The error message must identify the cause.
+    /^wrong password/ && tolower($2) !~ /invalid (username or )?password|authentication failed/ { print; next }
+    /^missing ACL/ && tolower($2) !~ /authoriz/ { print }
     END { if (cases != 9) print cases + 0 " cases, not 9" }'
 }
 

@@ -1,14 +1,14 @@
 /**
- * `deno task test:kafka [SUITE [TEST…]]`: starts a node, and runs the test suites of Kafka's clients against it.
+ * `deno task test:kafka [SUITE [TEST…]]`: starts a node, and runs the Kafka client test suites against it.
  *
  * | option | meaning |
  * | ------ | ------- |
- * | `--minutes N` | starts no test after N minutes, and names those that are left |
+ * | `--minutes N` | starts no test after N minutes, and lists the remaining ones |
  * | `--server HOST:PORT` | tests this running server instead |
  * | `--results FILE` | also writes the results as JSON |
  *
- * Each suite gets a new node. Nothing is retried. The last line is the total; a test that fails for a known reason
- * (`results.ts`) counts as skipped.
+ * Each suite runs against a new node. Tests are never retried. The last line is a summary, in which expected failures
+ * (`results.ts`) count as skipped.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import {
   withStatus,
 } from "../../runner/results.ts";
 import { judge, parseResult, type SuiteName, SUITES } from "./results.ts";
-import { type Server, withGuardedCluster, withOpenNode, withZones } from "./servers.ts";
+import { type Server, withOpenNode, withSecuredCluster, withZones } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */
 const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
@@ -44,13 +44,13 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   streams: ["streams.sh"],
   perf: ["perf.sh", "5"],
 };
-/** The suites that need more than one open node. */
+/** Suites that need something other than a single node without authentication. */
 const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
-  logins: withGuardedCluster,
+  logins: withSecuredCluster,
   "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
   "zones-6": (options, use) => withZones({ ...options, nodes: 6 }, use),
 };
-/** Suites that run only when they are named. On a busy machine six nodes stall for so long that they lose their majority. */
+/** Suites that run only on request. On a busy host, six nodes stall long enough to lose their quorum. */
 const ONLY_BY_NAME: ReadonlySet<SuiteName> = new Set(["zones-6"]);
 const LABELS: Readonly<Record<Status, string>> = {
   passed: "PASS",
@@ -58,18 +58,18 @@ const LABELS: Readonly<Record<Status, string>> = {
   skipped: "SKIP",
   "not run": "LEFT",
 };
-/** Number of lines of a failed test's log that go into its result. */
+/** Number of log lines that are included in the result of a failed test. */
 const LOG_LINES = 16;
-/** Exit code of a script that could not download or build its suite. */
+/** Exit code of a script that failed to download or build its suite. */
 const NOT_INSTALLED = 69;
-/** librdkafka's tests use four partitions of topics that they don't create. */
+/** Partition count of auto-created topics. librdkafka's tests expect four. */
 const PARTITIONS = 4;
 const LOG_FOLDER = fileURLToPath(new URL("../../../.cache/kafka-suites", import.meta.url));
 
 /** One suite to run. */
 interface Run {
   suite: SuiteName;
-  /** Empty: the suite's default. */
+  /** The tests to run. If empty, the suite's default tests run. */
   tests: readonly string[];
   secondsMax: number;
 }
@@ -90,7 +90,7 @@ function record(
   console.log(`${LABELS[status]}  ${name.padEnd(44)} ${seconds.padStart(4)}s  ${why}`);
 }
 
-/** Returns the last lines of the log whose path ends `why`, if there is one. */
+/** Returns the last lines of the log file whose path is at the end of `why`, if there is one. */
 function logTailOf(why: string): string[] {
   try {
     const text = Deno.readTextFileSync(/\/[^\s()]+(?=\)?$)/.exec(why)?.[0] ?? "");
@@ -125,7 +125,7 @@ async function runSuite(
   if (code === NOT_INSTALLED) {
     record(suite, { name: suite, status: "skipped", why: "can't be installed here" });
   } else if (!hasTotal) {
-    record(suite, { name: suite, status: "failed", why: `it ended early, with code ${code}` });
+    record(suite, { name: suite, status: "failed", why: `exited early with code ${code}` });
   }
 }
 
@@ -141,7 +141,7 @@ async function runWithServer(run: Run): Promise<void> {
   }, async (server) => {
     await runSuite(run, server);
     if (server.isRunning()) return;
-    record(run.suite, { name: "node", status: "failed", why: `a node has ended (${log})` });
+    record(run.suite, { name: "node", status: "failed", why: `a node exited (${log})` });
   });
 }
 

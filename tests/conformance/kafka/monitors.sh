@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Monitors of lag, against a running server: monitors.sh BOOTSTRAP
-# A group reads 30 of 100 messages, and each tool must show a lag of 70. It then reads 20 more, and they must show 50.
-# kminion, burrow and kafka_exporter must be on PATH: build them from their sources. They listen on PORT and the next three.
+# Tests consumer lag monitors against a running server: monitors.sh BOOTSTRAP
+# A group consumes 30 of 100 messages, and each tool must report a lag of 70. After 20 more, it must report 50.
+# kminion, burrow and kafka_exporter must be built from source and on PATH. They listen on PORT to PORT + 3.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: monitors.sh BOOTSTRAP}
@@ -35,7 +35,7 @@ consume() {
   timeout 60 kcat -q -b "$bootstrap" -G "$name" -X auto.offset.reset=earliest -c "$1" "$name" >/dev/null
 }
 
-# shows NAME PORT PATH PATTERN: waits until a line of the answer has the pattern, at most a minute
+# shows NAME PORT PATH PATTERN: waits up to a minute until a line of the response matches the pattern
 shows() {
   local start=$SECONDS
   until curl -s "127.0.0.1:$2$3" | tee "$logs/answer" | grep -qE "$4"; do

@@ -10,7 +10,7 @@ function judgeLine(suite: Expectation["suite"], line: string) {
   return judge(suite, parseResult(line) as Result, TABLE);
 }
 
-Deno.test("parseResult() reads names with spaces, and lines without a reason or time", () => {
+Deno.test("parseResult() parses names with spaces, and lines without a reason or time", () => {
   const line = "PASS  produce, one record per batch                43s  99 records/s  p99 2 ms";
   const name = "produce, one record per batch";
   const why = "99 records/s  p99 2 ms";
@@ -20,7 +20,7 @@ Deno.test("parseResult() reads names with spaces, and lines without a reason or 
   assert.equal(parseResult("20 passed, 1 failed, 0 skipped"), null);
 });
 
-Deno.test("judge() fails what is neither passed nor expected", () => {
+Deno.test("judge() reports unexpected failures and skips as failed", () => {
   assert.equal(judgeLine("librdkafka", "PASS  0005_order     1s  ").status, "passed");
   assert.equal(judgeLine("librdkafka", "FAIL  0005_order     1s  x").status, "failed");
   assert.equal(judgeLine("franz-go", "FAIL  0019_list_groups  1s  x").status, "failed");
@@ -40,7 +40,7 @@ Deno.test("judge() never counts a skipped test as passed", () => {
   }
 });
 
-Deno.test("judge() takes the reason from the table, and reports what passes in spite of it", () => {
+Deno.test("judge() uses the reason from the table, and reports unexpected passes", () => {
   const failed = judgeLine("librdkafka", "FAIL  0019_list_groups      7s  assertion (0019.log)");
   assert.deepEqual(failed, { status: "skipped", why: "needs groups" });
   const subtest = judgeLine("librdkafka", "FAIL  0081_admin:Groups      7s  assertion");

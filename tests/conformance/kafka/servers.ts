@@ -1,5 +1,5 @@
 /**
- * New nodes for the suites.
+ * Starts the nodes that the suites run against.
  *
  * @module
  */
@@ -12,21 +12,21 @@ import { inFolder } from "../../helpers/world/mod.ts";
 import { makeCertificates } from "../../cluster/certificates.ts";
 import { usersBy } from "../../helpers/users.ts";
 
-/** So that consumers that start together share one rebalance, and tests needn't wait as long as by default. */
+/** Initial rebalance delay. Shorter than the default, but consumers that start together still share one rebalance. */
 const GROUP_DELAY_MS = 100;
-/** Some tests wait for several checks, until a topic is compacted. */
+/** A short monitor interval, because some tests wait several intervals for a topic to be compacted. */
 const CHECK_MS = 1000;
 /** `clients/zones.py` fills one segment of each partition before its consumer starts, and one while it reads. */
 const ZONE_SEGMENT_ENTRIES = 250;
-/** Other tests run beside these. */
+/** A generous timeout, because other tests run concurrently. */
 const READY_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 20_000;
 
-/** The user that `logins.sh` expects: it may do what a program needs, and nothing else. */
+/** The user that `logins.sh` expects, with only the ACLs that its programs need. */
 const USER = {
   name: "orders-app",
   password: "sesame",
-  rights: [
+  acls: [
     { operation: "create", resource: "topic", name: "orders*" },
     { operation: "write", resource: "topic", name: "orders*" },
     { operation: "read", resource: "topic", name: "orders*" },
@@ -34,23 +34,23 @@ const USER = {
   ] satisfies readonly AclBinding[],
 } as const;
 
-/** A running server, as a suite needs it. */
+/** A running server under test. */
 export interface Server {
   readonly address: string;
-  /** For the suite's script. */
+  /** Environment variables for the suite's script. */
   readonly environment: Readonly<Record<string, string>>;
-  /** Whether all its nodes still run. */
+  /** Whether all nodes are still running. */
   isRunning(): boolean;
 }
 
-/** What new nodes do with their log, and with topics that don't exist. */
+/** Options for new nodes: log output and topic auto-creation. */
 export interface ServerOptions {
   readonly onLine: (line: string) => void;
-  /** Partitions of a topic that a client uses before it exists. */
+  /** Partition count of auto-created topics. 0 disables auto-creation. */
   readonly partitions: number;
 }
 
-/** Calls `use` with one node that serves everybody. */
+/** Calls `use` with a single node without authentication. */
 export async function withOpenNode<T>(
   options: ServerOptions,
   use: (server: Server) => Promise<T>,
@@ -79,8 +79,8 @@ export async function withOpenNode<T>(
   });
 }
 
-/** Calls `use` with three nodes that speak TLS, and serve only {@link USER}. */
-export async function withGuardedCluster<T>(
+/** Calls `use` with three nodes that require TLS and authentication as {@link USER}. */
+export async function withSecuredCluster<T>(
   options: ServerOptions,
   use: (server: Server) => Promise<T>,
 ): Promise<T> {
@@ -110,10 +110,10 @@ export async function withGuardedCluster<T>(
         tls: { authority: pem },
       });
       await usersBy(client).setPassword(USER.name, USER.password);
-      await usersBy(client).grant(USER.name, USER.rights);
+      await usersBy(client).grant(USER.name, USER.acls);
       client.close();
       return await use({
-        // Clients learn the other addresses from it.
+        // Clients discover the other nodes from this bootstrap address.
         address: first!.clientAddress,
         environment: { CA_FILE: authority },
         isRunning: () => cluster.nodes.every((node) => node.isRunning),
@@ -124,7 +124,7 @@ export async function withGuardedCluster<T>(
   });
 }
 
-/** Calls `use` with nodes in the zones a, b and c. Their segments are short, so that consumers meet rollovers. */
+/** Calls `use` with nodes in the zones a, b and c. Segments are small, so that consumers encounter rollovers. */
 export async function withZones<T>(
   options: ServerOptions & { readonly nodes: number },
   use: (server: Server) => Promise<T>,

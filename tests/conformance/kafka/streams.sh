@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A Kafka Streams application without transactions, against a running server: streams.sh BOOTSTRAP
-# It repartitions and aggregates the documents' text. One of its two instances is killed and starts again.
+# Runs a non-transactional Kafka Streams application against a running server: streams.sh BOOTSTRAP
+# It repartitions and aggregates the text of the documentation. One of its two instances is killed and restarted.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: streams.sh BOOTSTRAP}
@@ -11,13 +11,13 @@ nice -n 10 javac -cp "$dir/libs/*" -d "$dir/classes" "$HERE/clients/Words.java" 
 may_run streams || { finish; exit; }
 name=streams-$(date +%s%N)
 logs=$(mktemp -d)
-cat "$HERE"/../../../spec/*.md >"$logs/text"
+find "$HERE/../../../docs" -name '*.md' -exec cat {} + >"$logs/text"
 
 words() {
   exec java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$dir/classes:$dir/libs/*" Words "$1" "$bootstrap" "$name" "$2"
 }
 
-# until_says LOG WORD: waits until a program has said it, at most two minutes
+# until_says LOG WORD: waits up to ten minutes until the log contains the word as a line
 until_says() {
   timeout 600 sh -c "until grep -qx '$2' '$1'; do sleep 0.2; done"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Transactions with Kafka's clients and with its tool, against a running server: transactions.sh BOOTSTRAP [TEST…]
-# write-CLIENT commits, aborts, and is fenced. read-CLIENT reads the committed messages of producers whose transactions
-# overlap. tool runs kafka-transactions. clients/transactions.py has the scenarios, and judges.
+# Tests transactions with Kafka's clients and tools against a running server: transactions.sh BOOTSTRAP [TEST…]
+# write-CLIENT commits, aborts, and is fenced. read-CLIENT reads the committed messages of overlapping transactions.
+# tool runs kafka-transactions. clients/transactions.py contains the scenarios, and verifies the results.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: transactions.sh BOOTSTRAP [TEST…]}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Share consumers that crash, throw, stop or are slow, against a running server: workers.sh BOOTSTRAP [SCENARIO]…
-# A scenario passes if every good job is finished. bench/peers/workers.ts runs them against Apache Kafka.
+# Runs share consumers that crash, throw, stop or are slow against a running server: workers.sh BOOTSTRAP [SCENARIO]…
+# A scenario passes if every non-poison job is finished. bench/peers/workers.ts also runs them against Apache Kafka.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: workers.sh BOOTSTRAP [crashes|crashes-in-batch|throws|stops|slow]…}

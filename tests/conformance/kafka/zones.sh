@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Three Kafka clients read with client.rack, against running nodes in the zones a, b and c: zones.sh BOOTSTRAP [CLIENT…]
-# At most 5 % of the bytes may cross zones. clients/zones.py writes the messages, and judges by the nodes' metrics.
+# Three Kafka clients consume with client.rack from nodes in the zones a, b and c: zones.sh BOOTSTRAP [CLIENT…]
+# At most 5% of the bytes may cross zones. clients/zones.py produces the messages, and checks the nodes' metrics.
 set -u
 . "$(dirname "$0")/lib.sh"
 bootstrap=${1:?usage: zones.sh BOOTSTRAP [CLIENT…]}

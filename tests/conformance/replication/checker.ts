@@ -1,6 +1,6 @@
 /**
- * Compares the nodes' steps with `spec/Walrus.tla`. Each trace event must be an action that is enabled in the model's
- * state, and must have the same effect.
+ * Validates the nodes' traces against `spec/Walrus.tla`. Each event must correspond to an action that is enabled in the
+ * model's state, and must have the same effect.
  *
  * @module
  */
@@ -10,39 +10,39 @@ import * as failover from "./failover_rules.ts";
 import * as metadata from "./metadata_rules.ts";
 import { Model } from "./model.ts";
 import * as process from "./process_rules.ts";
-import { RefusedEventError, ViolatedPropertyError } from "./refusal.ts";
+import { RejectedEventError, ViolatedPropertyError } from "./violation.ts";
 import * as replica from "./replica_rules.ts";
 import * as writer from "./writer_rules.ts";
 
-/** How many events a report shows. */
+/** Number of recent events that a report includes. */
 const EVENTS_KEPT = 40;
 
-/** Why an event is not accepted. */
-export interface Refusal {
-  /** A rule or a property, by the specification's name where it has one. */
+/** The reason why an event was rejected. */
+export interface Violation {
+  /** The violated rule or property, by its name in the specification if it has one. */
   rule: string;
   why: string;
-  /** The event leads to a forbidden state. No other order of the events would be accepted. */
+  /** Whether the event violates a safety property. If so, no other event order would be accepted either. */
   isFinal: boolean;
 }
 
-/** Checks the events of one simulation, or of one cluster of processes. */
+/** Checks the events of one simulation or one real cluster. */
 export class ConformanceChecker {
   readonly model = new Model();
   #last: TraceEvent[] = [];
   #count = 0;
 
-  /** How many events were accepted. */
+  /** Number of accepted events. */
   get count(): number {
     return this.#count;
   }
 
-  /** Checks one event. `null`: the specification allows it. A refused event doesn't change the model. */
-  accept(event: TraceEvent): Refusal | null {
+  /** Checks one event. Returns `null` if the specification allows it. A rejected event does not change the model. */
+  accept(event: TraceEvent): Violation | null {
     try {
       step(this.model, event);
     } catch (error) {
-      if (error instanceof RefusedEventError || error instanceof ViolatedPropertyError) {
+      if (error instanceof RejectedEventError || error instanceof ViolatedPropertyError) {
         const isFinal = error instanceof ViolatedPropertyError;
         return { rule: error.rule, why: error.message, isFinal };
       }
@@ -54,13 +54,13 @@ export class ConformanceChecker {
     return null;
   }
 
-  /** Describes a refusal: the event, the state, and the events before it. */
-  describe(event: TraceEvent, refusal: Refusal): string {
+  /** Formats a violation: the event, the model state, and the preceding events. */
+  describe(event: TraceEvent, violation: Violation): string {
     const around = "partition" in event
       ? this.#last.filter((other) => !("partition" in other) || other.partition === event.partition)
       : this.#last;
     return [
-      `event ${this.#count + 1} violates the specification: ${refusal.why}`,
+      `event ${this.#count + 1} violates the specification: ${violation.why}`,
       `  event: ${JSON.stringify(event)}`,
       ...describeState(this.model, event).map((line) => `  state: ${line}`),
       ...around.slice(-EVENTS_KEPT).map((other) => `  before: ${JSON.stringify(other)}`),
@@ -133,13 +133,13 @@ function step(model: Model, event: TraceEvent): void {
   }
 }
 
-/** Describes the event's node, and all replicas of its segment. */
+/** Formats the state of the event's node and of all replicas of its segment. */
 function describeState(model: Model, event: TraceEvent): string[] {
   const node = model.nodes.get(event.node);
   const lines = node
     ? [
-      `node ${node.id} ${node.isUp ? "up" : "down"}, run ${node.run}, knows metadata up to ` +
-      `${node.known}${node.hasUnclearedPowerLoss ? ", may have lost data" : ""}`,
+      `node ${node.id} ${node.isUp ? "up" : "down"}, epoch ${node.run}, applied index ` +
+      `${node.applied}${node.hasUnclearedPowerLoss ? ", may have lost data" : ""}`,
     ]
     : [];
   const segment = "partition" in event ? model.segment(event) : undefined;
@@ -158,7 +158,7 @@ function describeState(model: Model, event: TraceEvent): string[] {
   );
   for (const other of model.nodes.values()) {
     const replica = other.replicas.get(segment);
-    if (replica) lines.push(`node ${other.id} holds ${JSON.stringify(replica)}`);
+    if (replica) lines.push(`node ${other.id} has ${JSON.stringify(replica)}`);
   }
   return lines;
 }

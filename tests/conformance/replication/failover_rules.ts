@@ -1,5 +1,5 @@
 /**
- * Failover: `StartRecovery`, `Fence`, `AnswerFence`, `Decide`, `ProposeSeal`.
+ * Rules for failover: `StartRecovery`, `Fence`, `HandleFence`, `Decide`, `ProposeSeal`.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { EventOf } from "./metadata_rules.ts";
 import { isForThisState } from "./metadata_rules.ts";
 import { isMove, type Model, type SegmentModel } from "./model.ts";
 import { checkProposal } from "./properties.ts";
-import { need } from "./refusal.ts";
+import { need } from "./violation.ts";
 import { isCarriedOver, mustKnow } from "./writer_rules.ts";
 
 /** `StartRecovery`. The leader may still be alive. */
@@ -17,7 +17,7 @@ export function startRecovery(model: Model, event: EventOf<"startRecovery">): vo
   segment.isBeginProposed = true;
 }
 
-/** `Fence`. The node need not know of the segment yet. */
+/** `Fence`. The segment may not be in the node's metadata yet. */
 export function fence(model: Model, event: EventOf<"fence">): void {
   const { node, segment } = mustBeAsked(model, event, "Fence");
   model.replica(node, segment).isFenced = true;
@@ -30,43 +30,43 @@ function mustBeAsked(
 ): { node: ReturnType<Model["node"]>; segment: SegmentModel } {
   const node = model.node(event.node);
   const segment = model.segment(event);
-  need(node.isUp, rule, "its process does not run");
+  need(node.isUp, rule, "the node is down");
   need(segment !== undefined, rule, "the segment doesn't exist yet");
-  need(segment!.begunAt !== Infinity, rule, "no node has begun to seal it");
-  need(segment!.members.includes(node.id), rule, () => `nodes ${segment!.members} hold it`);
+  need(segment!.begunAt !== Infinity, rule, "BeginSeal is not committed");
+  need(segment!.members.includes(node.id), rule, () => `the replicas are ${segment!.members}`);
   return { node, segment: segment! };
 }
 
-/** `AnswerFence`, at the replica. The answer may arrive at any later time. */
+/** `HandleFence`, on the replica. The response may be delayed. */
 export function handleFence(model: Model, event: EventOf<"handleFence">): void {
-  const { node, segment } = mustBeAsked(model, event, "AnswerFence");
+  const { node, segment } = mustBeAsked(model, event, "HandleFence");
   const replica = model.replica(node, segment);
   const { length, isCertain } = event;
   need(replica.isFenced, "FenceIsDurable", "the fence is not durable");
   need(
     length >= replica.durable && length <= replica.length,
-    "AnswerFence",
-    () => `its log holds ${replica.length} records, ${replica.durable} of them durably`,
+    "HandleFence",
+    () => `the log has ${replica.length} records, of which ${replica.durable} are durable`,
   );
   need(
     event.entries === segment.entriesBefore(length),
-    "AnswerFence",
-    () => `${segment.entriesBefore(length)} entries are among them`,
+    "HandleFence",
+    () => `the log has ${segment.entriesBefore(length)} messages`,
   );
   need(
     event.cursor === lastMove(segment, length),
-    "AnswerFence",
-    () => `the last move among them is to ${lastMove(segment, length)}`,
+    "HandleFence",
+    () => `the last cursor move is to ${lastMove(segment, length)}`,
   );
   if (isCertain) {
     need(
       !replica.isUncertain && !node.hasUnclearedPowerLoss && !replica.mustBeUncertain,
-      "OnlyCertainVote",
-      () => "the replica may have forgotten what it acknowledged",
+      "QuorumExcludesUncertain",
+      () => "the replica may have lost acknowledged records",
     );
     need(
       length >= (segment.acks.get(node.id) ?? 0) || segment.isSealed,
-      "FenceSyncsTheLog",
+      "FenceSyncsLog",
       () => `${segment.acks.get(node.id)} records were acknowledged`,
     );
   }
@@ -84,70 +84,70 @@ function lastMove(segment: SegmentModel, length: number): number | null {
   return null;
 }
 
-/** `Decide`: needs enough answers, which replicas have really given. The longest one decides the length. */
+/** `Decide`. Requires a quorum of responses that replicas actually sent. The longest log determines the length. */
 export function decide(model: Model, event: EventOf<"decide">): void {
   const { node, segment } = mustKnow(model, event, "Decide");
   need(
-    segment.isEndingAt(node.known),
+    segment.isEndingAt(node.applied),
     "Decide",
-    "the node does not know that it is being sealed",
+    "the node has not applied BeginSeal",
   );
   const { answers, length, mayHaveLost } = event;
-  const heard = new Set(answers.map((answer) => answer.node));
-  need(heard.size === answers.length, "EnoughAnswers", "an answer counts twice");
+  const responders = new Set(answers.map((answer) => answer.node));
+  need(responders.size === answers.length, "RecoveryQuorum", "a response is counted twice");
   for (const answer of answers) {
     const given = segment.given.get(answer.node) ?? [];
     need(
       given.some((one) => one.length === answer.length && one.isCertain === answer.isCertain),
-      "AnswerFence",
-      () => `node ${answer.node} never answered ${answer.length}`,
+      "HandleFence",
+      () => `node ${answer.node} never reported length ${answer.length}`,
     );
   }
   const certain = answers.filter((answer) => answer.isCertain).length;
   const hasQuorum = certain >= segment.responsesNeeded;
   need(
     hasQuorum || answers.length === segment.members.length,
-    "EnoughAnswers",
-    () => `${certain} certain answers of ${answers.length}, ${segment.responsesNeeded} are needed`,
+    "RecoveryQuorum",
+    () => `${certain} of ${answers.length} responses are certain, need ${segment.responsesNeeded}`,
   );
   need(
     mayHaveLost === !hasQuorum,
-    "LossIsNeverSilent",
-    () => `${certain} certain answers, ${segment.responsesNeeded} are needed`,
+    "LossIsReported",
+    () => `${certain} responses are certain, need ${segment.responsesNeeded}`,
   );
   need(
     length === Math.max(...answers.map((answer) => answer.length)),
-    "LongestWins",
-    () => `the answers are ${answers.map((answer) => answer.length)}`,
+    "LongestLogWins",
+    () => `the reported lengths are ${answers.map((answer) => answer.length)}`,
   );
   segment.decisions.set(node.id, { length, mayHaveLost });
   segment.copyTarget = Math.max(segment.copyTarget, length);
 }
 
-/** `ProposeSeal`. ⛔ Before that, the tail must be on R − W + 1 disks. */
+/** `ProposeSeal`. ⛔ The tail must already be on R − W + 1 disks. */
 export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
   const { node, segment } = mustKnow(model, event, "ProposeSeal");
   const { count, length, cursor, mayHaveLost } = event;
   const decision = segment.decisions.get(node.id);
-  need(decision !== undefined, "ProposeSeal", "the node has not received enough answers");
+  need(decision !== undefined, "ProposeSeal", "the node has no quorum of responses");
   need(
     length === decision!.length && count === segment.entriesBefore(length),
-    "CountComesFromTheLogs",
-    () => `the longest holds ${decision!.length} records`,
+    "CountFromFencedLogs",
+    () => `the longest log has ${decision!.length} records`,
   );
-  need(mayHaveLost === decision!.mayHaveLost, "LossIsNeverSilent", "the answers said otherwise");
-  // A node that knows a seal uses the cursor of that seal. Its proposal is too late anyway.
+  need(mayHaveLost === decision!.mayHaveLost, "LossIsReported", "it contradicts the responses");
+  // A node that has already applied a seal uses that seal's cursor. Its proposal is obsolete anyway.
   need(
-    segment.isSealedAt(node.known) || isCarriedOver(segment, { length, cursor }),
+    segment.isSealedAt(node.applied) || isCarriedOver(segment, { length, cursor }),
     "CursorIsCarriedOver",
     () => `the cursor is at ${segment.cursorAfter(length)}`,
   );
-  // Nodes delete their replicas of a deleted segment. A proposal by a node that doesn't know that yet is too late.
+  // Nodes delete their replicas of a deleted segment. A proposal from a node with older metadata is obsolete.
   const isOver = segment.isSealed || segment.goneAt !== Infinity;
   need(
     isOver || model.holding(segment, length) >= segment.responsesNeeded,
-    "CopiesSurviveAFailure",
-    () => `${model.holding(segment, length)} nodes hold it all`,
+    "TailCopiedToQuorum",
+    () => `${model.holding(segment, length)} nodes have the complete log`,
   );
   const proposal = { run: null, count, length, cursor, mayHaveLost };
   segment.proposals.push(proposal);

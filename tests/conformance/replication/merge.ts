@@ -1,11 +1,11 @@
 /**
- * Merges the traces of several nodes into one order that the checker accepts, or finds that there is none.
+ * Merges the traces of several nodes into one order that the checker accepts, or reports that none exists.
  *
- * The events of one node are ordered, but traces of different nodes have no common time. So the next event can be any
- * node's next event that is enabled. It doesn't matter which one. An action's conditions on its own node depend only
- * on that node's order. Its conditions on other nodes (a record was streamed, an answer given, a command committed, a
- * length acknowledged) stay true once they are. An event that is not enabled is tried again later. If no node's next
- * event is enabled, a node has violated the specification.
+ * Each node's events are ordered, but the nodes have no common clock. The next event can therefore be the next enabled
+ * event of any node, and the choice does not matter. An action's guards on its own node depend only on that node's
+ * order. Its guards on other nodes (a record was streamed, a response was sent, a command was committed, a length was
+ * acknowledged) stay true once they hold. An event that is not enabled is retried later. If no node's next event is
+ * enabled, a node has violated the specification.
  *
  * @module
  */
@@ -16,9 +16,9 @@ import { ConformanceChecker } from "./checker.ts";
 /** The result of a merge. */
 export interface MergeResult {
   accepted: number;
-  /** In the order in which they were accepted. */
+  /** The accepted events, in order. */
   order: TraceEvent[];
-  /** `null`: all events were accepted. */
+  /** The violation, or `null` if all events were accepted. */
   problem: string | null;
   checker: ConformanceChecker;
 }
@@ -26,8 +26,8 @@ export interface MergeResult {
 const RESTART = '{"kind":"restart"';
 
 /**
- * Parses the events of one node, one JSON object per line. A killed process may leave an incomplete line, which is
- * skipped. The next process then begins in the middle of that line.
+ * Parses one node's events, one JSON object per line. A killed process may leave an incomplete line, which is skipped.
+ * The next process's first event then starts in the middle of that line.
  */
 export function parseTrace(text: string): TraceEvent[] {
   const events: TraceEvent[] = [];
@@ -50,10 +50,10 @@ export function mergeTraces(traces: readonly (readonly TraceEvent[])[]): MergeRe
     for (const [i, trace] of traces.entries()) {
       for (; next[i]! < trace.length; next[i]!++) {
         const event = trace[next[i]!]!;
-        const refusal = checker.accept(event);
-        if (refusal !== null) {
-          refusals.push(checker.describe(event, refusal));
-          if (!refusal.isFinal) break;
+        const violation = checker.accept(event);
+        if (violation !== null) {
+          refusals.push(checker.describe(event, violation));
+          if (!violation.isFinal) break;
           return { accepted: order.length, order, problem: refusals.at(-1)!, checker };
         }
         order.push(event);

@@ -1,6 +1,6 @@
 /**
- * Rules for metadata: `CommitCommand` and `Learn`. When the first node applies the command at an index, the command
- * was committed there. All others must apply the same one.
+ * Rules for metadata: `CommitCommand` and `Learn`. A command counts as committed at an index when the first node
+ * applies it. All other nodes must apply the same command at that index.
  *
  * @module
  */
@@ -15,23 +15,22 @@ import {
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { type Model, PartitionModel, type Proposal, SegmentModel } from "./model.ts";
 import { checkSeal } from "./properties.ts";
-import { need } from "./refusal.ts";
+import { need } from "./violation.ts";
 
-/** An event of one kind. */
+/** A trace event of the given kind. */
 export type EventOf<K extends TraceEvent["kind"]> = Extract<TraceEvent, { kind: K }>;
 
 /** `Learn`. If this is the first node that applies the command, also `CommitCommand`. */
 export function learn(model: Model, event: EventOf<"learn">): void {
   const node = model.node(event.node);
   const { index, command } = event;
-  need(node.isUp, "Learn", "its process does not run");
+  need(node.isUp, "Learn", "the node is down");
   if (isAside(command) && !model.commands.has(index)) return learnAside(model, event);
-  const next = model.nextIndex(node.known);
+  const next = model.nextIndex(node.applied);
   need(
-    index > node.known && index <= next,
+    index > node.applied && index <= next,
     "Learn",
-    () =>
-      `the node knows metadata up to ${node.known}, and the next command after that is at ${next}`,
+    () => `the node's applied index is ${node.applied}, but the next command is at ${next}`,
   );
   const text = JSON.stringify([command, event.isDone]);
   if (next === Infinity) {
@@ -41,13 +40,13 @@ export function learn(model: Model, event: EventOf<"learn">): void {
     need(
       model.commands.get(index) === text,
       "SealedCountsStable",
-      () => `other nodes applied ${model.commands.get(index)} there`,
+      () => `other nodes applied ${model.commands.get(index)} at this index`,
     );
   }
-  node.known = index;
+  node.applied = index;
 }
 
-/** Commands that the specification doesn't have. Their order doesn't matter. */
+/** Commands that the specification does not model. Their order is irrelevant. */
 function isAside({ kind }: Command): boolean {
   return kind === "addReplica" || kind === "dropReplica" || kind === "drainNode" ||
     kind === "declareNodeLost" || kind === "removeNode" || kind === "raiseFormat" ||
@@ -61,25 +60,24 @@ function isAside({ kind }: Command): boolean {
 function learnAside(model: Model, event: EventOf<"learn">): void {
   const node = model.node(event.node);
   const { index, command, isDone } = event;
-  const next = model.nextIndex(node.known);
+  const next = model.nextIndex(node.applied);
   need(
-    index > node.known && index <= next,
+    index > node.applied && index <= next,
     "Learn",
-    () =>
-      `the node knows metadata up to ${node.known}, and the next command after that is at ${next}`,
+    () => `the node's applied index is ${node.applied}, but the next command is at ${next}`,
   );
   commit(model, event);
   model.addIndex(index, JSON.stringify([command, isDone]));
-  node.known = index;
+  node.applied = index;
 }
 
-/** `Learn` of many commands at once, by a snapshot. */
+/** `Learn` for all commands in a snapshot. */
 export function restore(model: Model, event: EventOf<"restore">): void {
   const node = model.node(event.node);
-  need(node.isUp, "Learn", "its process does not run");
-  need(event.index >= node.known, "Learn", `the node knows metadata up to ${node.known} already`);
-  // For merged traces: the model must have committed everything that the snapshot contains.
-  // Partitions 0 are enough: with the others, the sum would go down when a topic is deleted.
+  need(node.isUp, "Learn", "the node is down");
+  need(event.index >= node.applied, "Learn", `the applied index is already ${node.applied}`);
+  // For merged traces: the model must have committed everything that the snapshot contains. Only partition 0 of each
+  // topic is counted. With the other partitions, the sum would decrease when a topic is deleted.
   const partitions = [...model.partitions.values()].filter(({ name }) =>
     parsePartitionName(name).index === 0
   );
@@ -88,15 +86,15 @@ export function restore(model: Model, event: EventOf<"restore">): void {
   const isReached = segments > event.segments ||
     (segments === event.segments &&
       partitions.filter(({ open }) => open.begunAt !== Infinity).length >= event.sealing);
-  need(isReached, "Learn", () => `it holds ${event.segments} segments, ${segments} were opened`);
+  need(isReached, "Learn", () => `it has ${event.segments} segments, but ${segments} were opened`);
   for (const [id, run] of event.runs) {
     need(
       model.allRuns.has(`${id} ${run}`),
       "Learn",
-      () => `run ${run} of node ${id} is not registered`,
+      () => `epoch ${run} of node ${id} is not registered`,
     );
   }
-  node.known = event.index;
+  node.applied = event.index;
 }
 
 function commit(model: Model, { index, command, isDone }: EventOf<"learn">): void {
@@ -124,8 +122,8 @@ function commit(model: Model, { index, command, isDone }: EventOf<"learn">): voi
 }
 
 /**
- * The end of `Restart`. A registered node epoch may lead segments that are opened later. If it has the only replica of
- * an open segment, it may lead that one, too.
+ * The last part of `Restart`. A registered node epoch may lead segments that are opened later. It may also lead an open
+ * segment of which it has the only replica.
  */
 function register(
   model: Model,
@@ -150,7 +148,7 @@ function createTopic(
   const first = model.deleted.get(command.topic) ?? 1;
   if (model.partitions.has(command.topic) || command.firstSegment !== first) return;
   const isGood = command.partitions.every(({ leader, replicas }) => replicas.includes(leader));
-  need(isDone === isGood, "CommitCommand", "a leader is one of the replicas");
+  need(isDone === isGood, "CommitCommand", "the leader must be a replica");
   if (!isGood) return;
   const isSynced = command.durability === null
     ? model.isSyncedByDefault
@@ -189,7 +187,9 @@ function openPartitions(
   });
 }
 
-/** Not in the specification. ⛔ Numbers are not used again, since old records and fences may still be on a disk. */
+/**
+ * Not in the specification. ⛔ Segment numbers are never reused, because old records and fences may still be on disk.
+ */
 function deleteTopic(
   model: Model,
   command: Command & { kind: "deleteTopic" },
@@ -207,7 +207,7 @@ function deleteTopic(
   model.deleted.set(topic, last + 1);
 }
 
-/** Not in the specification. ⛔ Only sealed segments are trimmed, and a client's trim keeps what knows producers. */
+/** Not in the specification. ⛔ Only sealed segments are trimmed, and a client's trim retains the producer state. */
 function trimPartition(
   model: Model,
   command: Command & { kind: "trimPartition" },
@@ -228,18 +228,18 @@ function trimPartition(
   }
 }
 
-/** Not in this specification: `spec/Compaction.tla` has the new log. The old ones may go, as after a trim. */
+/** Modeled in `spec/Compaction.tla` instead. The replaced logs may be deleted, as after a trim. */
 function replaceSegments(model: Model, command: CommandOf<"replaceSegments">, index: number): void {
   for (const { number } of command.segments) {
     const segment = model.segment({ partition: command.partition, segment: number });
-    need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "only a sealed segment is replaced");
+    need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "the replaced segment is not sealed");
     segment!.goneAt = Math.min(segment!.goneAt, index);
     segment!.isReplaced = true;
     forgetStateIn(segment!.partition, number);
   }
 }
 
-/** The segment's control records are gone, so it no longer holds a trim back. */
+/** The segment's control records are removed, so it no longer blocks a trim. */
 function forgetStateIn(partition: PartitionModel, segment: number): void {
   if (partition.producersSegment === segment) partition.producersSegment = Infinity;
   if (partition.queuesSegment === segment) partition.queuesSegment = Infinity;
@@ -281,7 +281,7 @@ function beginSeal(
   need(
     isDone === isGood,
     "CommitBeginSeal",
-    "it only has an effect on a segment that is not sealed",
+    "it must take effect if and only if the segment is open",
   );
   if (!isGood) return;
   need(segment.isBeginProposed, "CommitBeginSeal", "no node proposed it");
@@ -289,8 +289,7 @@ function beginSeal(
 }
 
 /**
- * ⛔ `IsForThisState`: a recovery's seal needs a segment whose seal has begun. A leader's seal needs its own open
- * segment.
+ * ⛔ `MatchesState`: a recovery's seal requires a sealing segment. A leader's seal requires its own open segment.
  */
 export function isForThisState(segment: SegmentModel, proposal: Proposal): boolean {
   if (segment.isSealed || segment.goneAt !== Infinity) return false;
@@ -315,17 +314,17 @@ function sealSegment(
   need(
     segment?.proposals.some((proposal) => isSameSeal(proposal, seal)) ?? false,
     "CommitSealSegment",
-    "no node proposed it like this",
+    "no node proposed this seal",
   );
   const isGood = isForThisState(segment!, seal) &&
     command.nextReplicas.includes(command.nextLeader);
   need(
     isDone === isGood,
-    "SealNamesItsSegment",
+    "SealChecksSegment",
     () =>
       isGood
-        ? "it is for this state, but was rejected"
-        : "it is not for this state, but was applied",
+        ? "it matches the state, but was rejected"
+        : "it does not match the state, but was applied",
   );
   if (!isGood) return;
   const { partition } = segment!;
@@ -354,7 +353,7 @@ function sealSegment(
     base: segment!.base + seal.count,
     cursor: Math.max(seal.cursor, partition.firstOffset),
   });
-  // Not in the specification: metadata drops a segment without entries, and nodes delete their replicas.
+  // Not in the specification: metadata drops a segment without messages, and nodes delete their replicas.
   const isUnneeded = seal.count === 0 && !seal.mayHaveLost && !command.hasProducers &&
     !command.hasQueues;
   if (isUnneeded) segment!.goneAt = Math.min(segment!.goneAt, index);
@@ -366,8 +365,8 @@ function isSameSeal(a: Proposal, b: Proposal): boolean {
 }
 
 /**
- * Not in the specification, where replica sets never change. A node with a complete replica of a sealed segment can be
- * added.
+ * Not in the specification, where replica sets never change. A node with a complete copy of a sealed segment can be
+ * added to its replica set.
  */
 function changeReplica(
   model: Model,
@@ -375,14 +374,14 @@ function changeReplica(
   index: number,
 ): void {
   const segment = model.segment(command);
-  need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "only a sealed segment's replicas change");
-  if (segment!.isReplaced) return; // it is about the new log
+  need(segment?.isSealed ?? false, "ReplicaSetIsFixed", "the segment is not sealed");
+  if (segment!.isReplaced) return; // the command refers to the compacted log
   const nodes = segment!.holdersAt(Infinity);
   const others = nodes.filter((id) => id !== command.node);
   const isWhole = (id: number) =>
     (model.nodes.get(id)?.replicas.get(segment!)?.length ?? 0) >= segment!.seal!.length;
   if (command.kind === "addReplica") {
-    // Or its replica was complete, and its disk was lost before the command was committed.
+    // The replica may also have been complete, on a disk that was lost before the command committed.
     need(
       isWhole(command.node) || segment!.lostWholeOn.delete(command.node),
       "RepairCopiesAll",

@@ -1,7 +1,7 @@
 /**
- * The state of `spec/Walrus.tla` for any number of partitions, nodes and segments, in a form that makes steps cheap.
- * The specification has a sequence of records for each replica. Here each segment has one sequence, and each replica
- * only has a length, since no step may make replicas differ.
+ * The state of `spec/Walrus.tla` for any number of partitions, nodes and segments, optimized for cheap steps. The
+ * specification has one record sequence per replica. No step may make replicas diverge, so this model stores one
+ * sequence per segment and only a length per replica.
  *
  * @module
  */
@@ -9,45 +9,45 @@
 /** Records are encoded as in server/replication/segment/segment_trace.ts. */
 export const isMove = (record: number): boolean => record < 0;
 
-/** A replica of one segment on one node: the specification's `log`, `durable`, `fence` and `forgot`. */
+/** One node's replica of a segment: the specification's `log`, `durable`, `fence` and `uncertainUpTo`. */
 export interface ReplicaModel {
   length: number;
-  /** How many records certainly survive a crash. */
+  /** Number of records that are guaranteed to survive a crash. */
   durable: number;
-  /** How many acknowledged records it still holds. A power loss may take those that were not synced. */
+  /** Number of acknowledged records that the replica still has. A power loss may remove unsynced ones. */
   told: number;
-  /** Up to this length, records were taken back after a disk error, but may still be on the disk. */
+  /** Records up to this length were rolled back after a disk error, but may still be on disk. */
   ghost: number;
   isFenced: boolean;
-  /** Whether it is uncertain: it has no vote and accepts no appends. */
+  /** Whether the replica is uncertain. If so, it rejects appends and does not count toward a recovery quorum. */
   isUncertain: boolean;
-  /** Whether it has lost something that it acknowledged, so that it must be uncertain. */
+  /** Whether the replica has lost acknowledged records. If so, it must be uncertain. */
   mustBeUncertain: boolean;
-  /** Whether it is being deleted, because it is corrupt or not needed. */
+  /** Whether the replica is being deleted, because it is corrupt or obsolete. */
   isGoing: boolean;
 }
 
-/** A node: its process (`up`, `barrier`) and how much metadata it knows (`known`). */
+/** A node: the specification's `up`, `barrier` and `applied`. */
 export interface NodeModel {
   id: number;
   isUp: boolean;
   run: string;
   incarnation: string;
-  /** The Raft index of the last command that it applied. */
-  known: number;
-  /** Whether it doesn't know yet of which segments it may have lost something. */
+  /** Raft index of the last applied command. */
+  applied: number;
+  /** Whether the node has yet to determine in which segments it may have lost data. */
   hasUnclearedPowerLoss: boolean;
   /**
-   * The specification's `lease`, for all partitions together: the node may append to segments that it leads according
-   * to metadata up to this index. −1: no lease.
+   * The specification's `lease`, for all partitions. The node may append to the segments that it leads according to
+   * metadata up to this index. −1 means no lease.
    */
   leaseAt: number;
   replicas: Map<SegmentModel, ReplicaModel>;
 }
 
-/** A proposed seal. It may be committed at any later time. */
+/** A proposed seal, which may commit at any later time. */
 export interface Proposal {
-  /** The leader's node epoch. `null`: a recovery. */
+  /** The leader's node epoch, or `null` for a recovery. */
   run: string | null;
   count: number;
   length: number;
@@ -55,13 +55,13 @@ export interface Proposal {
   mayHaveLost: boolean;
 }
 
-/** A replica's answer to a fence. It may arrive at any later time. */
-export interface GivenAnswer {
+/** A replica's fence response, which may arrive at any later time. */
+export interface FenceResponse {
   length: number;
   isCertain: boolean;
 }
 
-/** The result of a recovery's answers. */
+/** A recovery's decision, derived from its fence responses. */
 export interface Decision {
   length: number;
   mayHaveLost: boolean;
@@ -72,51 +72,51 @@ export class SegmentModel {
   readonly partition: PartitionModel;
   readonly number: number;
   readonly leader: number;
-  /** The replica set when the segment was opened. Majorities are of these nodes. */
+  /** The replica set when the segment was opened. Quorums are computed over these nodes. */
   readonly members: readonly number[];
-  /** The offset of its first entry, and the cursor when it was opened. */
+  /** The base offset, and the cursor when the segment was opened. */
   readonly base: number;
   readonly cursor: number;
-  /** Raft indexes of the commands that opened it, began its seal, and sealed it. */
+  /** Raft indexes of the commands that opened the segment, started its seal, and sealed it. */
   readonly openedAt: number;
   begunAt = Infinity;
   sealedAt = Infinity;
-  /** The Raft index at which it was trimmed or compacted, or its partition deleted. */
+  /** Raft index at which the segment was trimmed or compacted, or its partition was deleted. */
   goneAt = Infinity;
-  /** Its offsets are still there, in a log that compaction has written. */
+  /** Whether a compacted log has replaced the segment. Its offsets still exist. */
   isReplaced = false;
   seal: Proposal | null = null;
-  /** The replica sets, and the node epochs that may write it, each from a Raft index on. */
+  /** History of the replica set and of the node epoch that may write, each entry valid from a Raft index. */
   readonly holders: { index: number; nodes: readonly number[] }[];
   readonly runs: { index: number; run: string }[];
   /** All records that its writer appended, by position. */
   readonly records: number[] = [];
-  /** The number of entries, and the cursor, before each position. */
+  /** The message count and the cursor before each position. */
   readonly #entries: number[] = [0];
   readonly #cursors: number[];
-  /** The largest length that each node has acknowledged. */
+  /** The highest length that each node has acknowledged. */
   readonly acks: Map<number, number> = new Map();
   committed = 0;
-  /** Nodes whose disk has lost durable records of it. */
+  /** Nodes that have lost durable records of the segment. */
   readonly lostOn: Set<number> = new Set();
   /**
-   * Nodes that had a complete replica on a disk that was replaced since. A command that adds them as replicas may
-   * still be committed.
+   * Nodes that had a complete copy on a disk that has since been replaced. A command that adds them as replicas may
+   * still commit.
    */
   readonly lostWholeOn: Set<number> = new Set();
-  /** How many writers it had. */
+  /** Number of writers that the segment has had. */
   opened = 0;
   writer: { node: number; phase: "open" | "closed" | "counted"; readTo: number } | null = null;
   /**
-   * No client waits any more for the moves up to `length`. The first of them began at `from`, and the next move may
-   * begin there again. `null` after that move is committed.
+   * The cursor moves up to `length` have timed out. The first one started at `from`, and the next move may start there
+   * again. Reset to `null` when that move commits.
    */
   unawaited: { length: number; from: number } | null = null;
   isBeginProposed = false;
   readonly proposals: Proposal[] = [];
-  readonly given: Map<number, GivenAnswer[]> = new Map();
+  readonly given: Map<number, FenceResponse[]> = new Map();
   readonly decisions: Map<number, Decision> = new Map();
-  /** The largest length that any recovery has decided to copy. */
+  /** The highest length that any recovery has decided to copy. */
   copyTarget = 0;
 
   constructor(parts: {
@@ -145,12 +145,12 @@ export class SegmentModel {
     return `${this.partition.name}/${this.number}`;
   }
 
-  /** The specification's W. */
+  /** The write quorum W. */
   get majority(): number {
     return (this.members.length >> 1) + 1;
   }
 
-  /** R − W + 1. */
+  /** The recovery quorum, R − W + 1. */
   get responsesNeeded(): number {
     return this.members.length - this.majority + 1;
   }
@@ -159,9 +159,7 @@ export class SegmentModel {
     return this.seal !== null;
   }
 
-  /**
-   * Whether it has only one replica. Then its writer may resume, and may overwrite positions that were not durable.
-   */
+  /** Whether the segment has a single replica. If so, its writer may resume and overwrite unsynced positions. */
   get isAlone(): boolean {
     return this.members.length === 1;
   }
@@ -173,7 +171,7 @@ export class SegmentModel {
     this.#cursors.push(isMove(record) ? -record - 1 : this.#cursors[at]!);
   }
 
-  /** Removes the records from `length` on. Only for a segment with one replica. */
+  /** Truncates the records to `length`. Only valid for a segment with a single replica. */
   truncate(length: number): void {
     if (length >= this.records.length) return;
     this.records.length = length;
@@ -181,17 +179,17 @@ export class SegmentModel {
     this.#cursors.length = length + 1;
   }
 
-  /** The number of entries among the first `length` records. */
+  /** Returns the number of messages among the first `length` records. */
   entriesBefore(length: number): number {
     return this.#entries[length] ?? -1;
   }
 
-  /** The cursor after the first `length` records. */
+  /** Returns the cursor after the first `length` records. */
   cursorAfter(length: number): number {
     return this.#cursors[length] ?? -1;
   }
 
-  /** The record of the entry with that offset in the segment. */
+  /** Returns the record of the message at this offset within the segment. */
   entryAt(offset: number): number | undefined {
     let low = 0, high = this.records.length;
     while (low < high) {
@@ -202,20 +200,20 @@ export class SegmentModel {
     return this.records[low];
   }
 
-  /** How many entries may be consumed. */
+  /** Number of messages that may be consumed. */
   get committedMessageCount(): number {
     return this.seal?.count ?? this.entriesBefore(this.committed);
   }
 
   /**
-   * How many entries a node may read: sealed ones, or ones that the writer has committed. After a reported loss, other
-   * nodes may still read the latter for a while.
+   * Number of messages that a node may read: the sealed ones, or those that the writer has committed. After reported
+   * data loss, other nodes may still read the committed ones for a while.
    */
   get readableEntries(): number {
     return Math.max(this.seal?.count ?? 0, this.entriesBefore(this.committed));
   }
 
-  /** Whether a node that knows metadata up to `index` knows that the segment is sealed, or being sealed. */
+  /** Whether the segment is sealing or sealed at metadata index `index`. */
   isSealedAt(index: number): boolean {
     return this.sealedAt <= index;
   }
@@ -223,34 +221,34 @@ export class SegmentModel {
     return this.sealedAt <= index || this.begunAt <= index || this.goneAt <= index;
   }
 
-  /** The replica set at a Raft index. */
+  /** Returns the replica set at a Raft index. */
   holdersAt(index: number): readonly number[] {
     return this.holders.findLast((change) => change.index <= index)?.nodes ?? [];
   }
-  /** The node epoch that may write it at a Raft index. */
+  /** Returns the node epoch that may write to the segment at a Raft index. */
   runAt(index: number): string | undefined {
     return this.runs.findLast((change) => change.index <= index)?.run;
   }
 }
 
 /**
- * A partition with its segments in order. The first number is 1, or follows those of a deleted partition with the same
- * name.
+ * A partition and its segments, in order. Segment numbers start at 1, or continue from a deleted partition with the
+ * same name.
  */
 export class PartitionModel {
   readonly name: string;
-  /** Whether entries are synced before they are acknowledged (`AckBeforeSync` is false). */
+  /** Whether messages are synced before they are acknowledged (`AckBeforeSync` is false). */
   readonly isSynced: boolean;
   readonly segments: SegmentModel[] = [];
-  /** Whether any seal reported a possible loss. */
+  /** Whether any seal has reported possible data loss. */
   hasLost = false;
-  /** The last sealed segment that knows producers. */
+  /** The last sealed segment that contains producer state. */
   producersSegment = Infinity;
-  /** The same for the queues. */
+  /** The last sealed segment that contains queue state. */
   queuesSegment = Infinity;
-  /** The oldest segment with one of their lists. */
+  /** The oldest segment that contains a delay list in use. */
   listsFrom: number | null = null;
-  /** Entries before this offset are hidden. */
+  /** The log start offset. */
   deleteRecordsOffset = 0;
 
   constructor(name: string, isSynced: boolean) {
@@ -262,29 +260,29 @@ export class PartitionModel {
     return this.segments.at(-1)!;
   }
 
-  /** The offset of the first entry that was not trimmed. */
+  /** The offset of the first message that was not trimmed. */
   get firstOffset(): number {
     const kept = this.segments.find(({ goneAt, isReplaced }) => goneAt === Infinity || isReplaced);
     return Math.max(this.deleteRecordsOffset, kept?.base ?? 0);
   }
 }
 
-/** The whole state. */
+/** The complete model state. */
 export class Model {
   readonly nodes: Map<number, NodeModel> = new Map();
   readonly partitions: Map<string, PartitionModel> = new Map();
-  /** All segments, also deleted ones, by `partition/number`. Numbers are not used again. */
+  /** All segments, including deleted ones, keyed by `partition/number`. Numbers are never reused. */
   readonly segments: Map<string, SegmentModel> = new Map();
   /** For each deleted partition, the first segment number of the next partition with the same name. */
   readonly deleted: Map<string, number> = new Map();
-  /** The metadata log: the Raft indexes in order, and the command at each as text. */
+  /** The metadata log: the Raft indexes in order, and the serialized command at each index. */
   readonly #indexes: number[] = [];
   readonly commands: Map<number, string> = new Map();
   /** Each node's registered node epoch. */
   readonly runs: Map<number, string> = new Map();
   /** All node epochs that were ever registered, as `id epoch`. */
   readonly allRuns: Set<string> = new Set();
-  /** Whether entries are synced before they are acknowledged, for partitions without a durability of their own. */
+  /** Whether messages are synced before they are acknowledged, for partitions without their own durability setting. */
   isSyncedByDefault = true;
 
   addIndex(index: number, text: string): void {
@@ -294,7 +292,7 @@ export class Model {
     this.#indexes.splice(at, 0, index);
   }
 
-  /** The index of the next command after `known`. */
+  /** Returns the index of the next command after the given one. */
   nextIndex(known: number): number {
     let low = 0, high = this.#indexes.length;
     while (low < high) {
@@ -313,7 +311,7 @@ export class Model {
         isUp: false,
         run: "",
         incarnation: "",
-        known: 0,
+        applied: 0,
         hasUnclearedPowerLoss: true,
         leaseAt: -1,
         replicas: new Map(),
@@ -345,7 +343,7 @@ export class Model {
     return replica;
   }
 
-  /** How many nodes hold the first `length` records: synced, if the partition's durability requires it. */
+  /** Returns how many nodes have the first `length` records, synced if the partition's durability requires it. */
   holding(segment: SegmentModel, length: number): number {
     let count = 0;
     for (const id of segment.members) {

@@ -1,17 +1,17 @@
 /**
- * Rules for processes: `Crash`, `LoseDisk`, `Restart`. What a crash has left on the disk is known only at the restart.
+ * Rules for processes: `Crash`, `LoseDisk`, `Restart`. The disk state after a crash is reported only at the restart.
  *
- * A restart has four events: `restart` (what the disk holds), `remember` (its fences), `ready` (the segments of which
- * it is uncertain), and the command that registers its node epoch (what it may lead).
+ * A restart consists of four events: `restart` (the logs on disk), `remember` (the fences), `ready` (the uncertain
+ * segments), and the command that registers the node epoch (which determines the segments that the node may lead).
  *
  * @module
  */
 
 import type { EventOf } from "./metadata_rules.ts";
 import type { Model, NodeModel, ReplicaModel, SegmentModel } from "./model.ts";
-import { need } from "./refusal.ts";
+import { need } from "./violation.ts";
 
-/** `Crash`: the process ends. */
+/** `Crash`: the process exits. */
 export function crash(model: Model, event: EventOf<"crash">): void {
   end(model, model.node(event.node));
 }
@@ -27,18 +27,18 @@ function end(model: Model, node: NodeModel): void {
   }
 }
 
-/** `RefreshLease`. The lease covers the segments that the node leads by the metadata that it knows now. */
+/** `RefreshLease`. The lease covers the segments that the node leads according to its current metadata. */
 export function refreshLease(model: Model, event: EventOf<"refreshLease">): void {
   const node = model.node(event.node);
-  need(node.isUp, "RefreshLease", "its process does not run");
-  node.leaseAt = event.isHeld ? node.known : -1;
+  need(node.isUp, "RefreshLease", "the node is down");
+  node.leaseAt = event.isHeld ? node.applied : -1;
 }
 
-/** `Restart`. If the data directory is another one, also `LoseDisk`. */
+/** `Restart`. If the data directory has a new incarnation, also `LoseDisk`. */
 export function restart(model: Model, event: EventOf<"restart">): void {
   const node = model.node(event.node);
   const isSynced = event.durability === "each";
-  need(node.run !== event.run, "Restart", "it has the node epoch of the process before it");
+  need(node.run !== event.run, "Restart", "it reuses the previous node epoch");
   const isWiped = node.incarnation !== "" && node.incarnation !== event.incarnation;
   const kept = new Map(event.logs.map((log) => [`${log.partition}/${log.segment}`, log]));
   if (isWiped) need(kept.size === 0, "LoseDisk", "a new data directory has segments");
@@ -60,7 +60,7 @@ export function restart(model: Model, event: EventOf<"restart">): void {
   node.isUp = true;
   node.run = event.run;
   node.incarnation = event.incarnation;
-  node.known = 0;
+  node.applied = 0;
   node.hasUnclearedPowerLoss = true;
   model.isSyncedByDefault = isSynced;
 }
@@ -72,8 +72,8 @@ interface Kept {
 }
 
 /**
- * All durable records survive a crash, and any prefix of the others. Exception: the disk is corrupt, and the node says
- * that it is uncertain of that log or of all (`remember`).
+ * All durable records and any prefix of the others survive a crash. The exception is a corrupt disk, after which the
+ * node must report that it is uncertain in that log or in all logs (`remember`).
  */
 function mustKeep(
   { segment, replica, kept, node }: Kept & {
@@ -84,21 +84,20 @@ function mustKeep(
   const { length, entries } = log ?? { length: 0, entries: 0 };
   if (replica.isGoing && length === 0) return;
   if (log?.isCertain === false && length <= replica.length) return;
-  if (log === undefined) return; // lost: `keep()` requires that the node is uncertain
+  if (log === undefined) return; // the log is lost, so `keep()` requires that the node is uncertain
   // The tail after the sealed length may have been truncated already.
-  const least = segment.isSealedAt(node.known)
+  const least = segment.isSealedAt(node.applied)
     ? Math.min(replica.durable, segment.seal!.length)
     : replica.durable;
   need(
     length >= least && length <= Math.max(replica.length, replica.ghost),
     "Crash",
-    () =>
-      `${segment.name} had ${replica.length} records, ${least} of them durably, and has ${length}`,
+    () => `${segment.name} had ${replica.length} records (${least} durable), but now has ${length}`,
   );
   need(
     entries === segment.entriesBefore(length),
     "Crash",
-    () => `${segment.entriesBefore(length)} of ${length} records of ${segment.name} were entries`,
+    () => `${segment.entriesBefore(length)} of ${length} records of ${segment.name} were messages`,
   );
 }
 
@@ -126,10 +125,10 @@ function keep({ segment, replica, node }: Kept, left: { length: number; isWiped:
 const nameOf = (at: { partition: string; segment: number }): string =>
   `${at.partition}/${at.segment}`;
 
-/** `Restart`. ⛔ The node has every fence that it answered, or says that it is certain of nothing. */
+/** `Restart`. ⛔ The node must have every fence that it confirmed, or report that it is uncertain in all segments. */
 export function remember(model: Model, event: EventOf<"remember">): void {
   const node = model.node(event.node);
-  need(node.isUp, "Restart", "its process does not run");
+  need(node.isUp, "Restart", "the node is down");
   const fenced = new Set(event.fenced.map(nameOf));
   const uncertain = new Set(event.uncertain.map(nameOf));
   if (event.isCertain) {
@@ -145,11 +144,11 @@ export function remember(model: Model, event: EventOf<"remember">): void {
   }
   for (const at of event.fenced) {
     const segment = model.segment(at);
-    // It may have become durable just before the process ended.
+    // The fence may have become durable just before the process exited.
     need(
       segment !== undefined && segment.begunAt !== Infinity,
       "Fence",
-      () => `no node has begun to seal ${nameOf(at)}`,
+      () => `BeginSeal is not committed for ${nameOf(at)}`,
     );
   }
   for (const at of event.fenced) model.replica(node, model.segment(at)!).isFenced = true;
@@ -157,7 +156,7 @@ export function remember(model: Model, event: EventOf<"remember">): void {
   node.hasUnclearedPowerLoss = !event.isCertain;
 }
 
-/** Whether the segment is sealed or deleted, so that votes don't matter any more. */
+/** Whether the segment is sealed or deleted, so that recovery quorums no longer matter. */
 function isOver(segment: SegmentModel): boolean {
   return segment.isSealed || segment.goneAt !== Infinity;
 }
@@ -185,10 +184,10 @@ function becomeUncertain(
   if (segment) model.replica(node, segment).isUncertain = true;
 }
 
-/** `Restart`. The node has learnt from the cluster which segments were open. */
+/** `Restart`. The node has read from the cluster which segments were open. */
 export function ready(model: Model, event: EventOf<"ready">): void {
   const node = model.node(event.node);
-  need(node.isUp, "Restart", "its process does not run");
+  need(node.isUp, "Restart", "the node is down");
   const uncertain = new Set(event.uncertain.map(nameOf));
   for (const [segment, replica] of node.replicas) {
     if (!isOver(segment)) mustBeUncertain(segment, replica, uncertain);

@@ -1,18 +1,20 @@
 /**
- * The safety properties of `spec/WalrusProperties.tla`. Each is checked after the steps that could break it.
+ * The safety properties of `spec/WalrusProperties.tla`. Each is checked after the steps that could violate it.
  *
- * Some can't be broken in this model, because such a step is refused: `ReplicasAgree`, `SealedReplicasAreEqual` and
- * `SealedReplicasAreImmutable` (a replica appends only the writer's records at its own end, and is cut only at the
- * sealed length), `SingleWriterPerSegment` and `NoWritesPastOpenSegment` (`OpenWriter`), `SealedCountsStable`
- * (`Learn`).
+ * Some properties hold by construction, because the checker rejects any step that would violate them:
+ *
+ * - `ReplicasAgree`, `SealedReplicasAreEqual` and `SealedReplicasAreImmutable`: a replica appends only the writer's
+ *   records at its log end, and is truncated only to the sealed length.
+ * - `SingleWriterPerSegment` and `NoWritesPastOpenSegment`: see `OpenWriter`.
+ * - `SealedCountsStable`: see `Learn`.
  *
  * @module
  */
 
 import type { Model, Proposal, SegmentModel } from "./model.ts";
-import { hold } from "./refusal.ts";
+import { hold } from "./violation.ts";
 
-/** Call this after a seal was committed. */
+/** Checks the properties after a seal has committed. */
 export function checkSeal(model: Model, segment: SegmentModel): void {
   const seal = segment.seal!;
   const { name, partition } = segment;
@@ -24,17 +26,17 @@ export function checkSeal(model: Model, segment: SegmentModel): void {
   );
   hold(
     seal.mayHaveLost || segment.committed <= seal.length,
-    "NoAckedEntryLost",
+    "NoAckedMessageLost",
     () => `${name} is sealed at ${seal.length} records, ${segment.committed} were acknowledged`,
   );
   hold(
     seal.mayHaveLost || !partition.isSynced ||
       model.holding(segment, seal.length) >= segment.responsesNeeded - segment.lostOn.size,
-    "SealedIsOnEnoughDisks",
+    "SealedIsReplicated",
     () =>
-      `${name} is sealed at ${seal.length}, which ${
+      `${name} is sealed at ${seal.length}, but only ${
         model.holding(segment, seal.length)
-      } nodes hold`,
+      } nodes have it`,
   );
   hold(
     seal.cursor >= 0 && seal.cursor <= segment.base + seal.count,
@@ -44,47 +46,47 @@ export function checkSeal(model: Model, segment: SegmentModel): void {
   const before = seal.mayHaveLost ? 0 : segment.cursorAfter(segment.committed);
   hold(
     partition.hasLost || seal.cursor >= before,
-    "CursorNeverMovesBack",
+    "CursorIsMonotonic",
     () => `${name} is sealed with the cursor at ${seal.cursor}, a move to ${before} was committed`,
   );
 }
 
-/** Call this after a writer has committed up to a new length. */
+/** Checks the properties after a writer has advanced its committed length. */
 export function checkCommit(model: Model, segment: SegmentModel): void {
   const { committed, name, seal } = segment;
   hold(
     seal === null || seal.mayHaveLost || committed <= seal.length,
-    "NoAckedEntryLost",
+    "NoAckedMessageLost",
     () => `${name} was sealed at ${seal!.length} records, and now ${committed} are acknowledged`,
   );
-  // After the partition is deleted, replicas may be removed before the writer knows it.
+  // After the partition is deleted, replicas may be removed before the writer applies the deletion.
   const isGone = segment.goneAt !== Infinity;
   hold(
     isGone || !segment.partition.isSynced ||
       model.holding(segment, committed) >= segment.majority - segment.lostOn.size,
-    "AckedIsOnAMajority",
-    () => `${committed} records of ${name} are held by ${model.holding(segment, committed)} nodes`,
+    "AckedIsReplicated",
+    () => `${committed} records of ${name} are on only ${model.holding(segment, committed)} nodes`,
   );
 }
 
-/** Checks a proposed seal that may still be committed. */
+/** Checks a proposed seal that may still commit. */
 export function checkProposal(segment: SegmentModel, proposal: Proposal): void {
   hold(
     proposal.mayHaveLost || segment.committed <= proposal.length,
-    "EveryCountHoldsWhatWasAcked",
+    "ProposedSealCoversAcked",
     () =>
       `${segment.name}: a seal at ${proposal.length} records may still be committed, and ` +
       `${segment.committed} are acknowledged`,
   );
 }
 
-/** Call this after a cursor's move was committed. */
+/** Checks the properties after a cursor move has committed. */
 export function checkMove(segment: SegmentModel, move: { from: number; to: number }): void {
   const { from, to } = move;
   hold(
     to >= (segment.unawaited?.from ?? from) || segment.partition.hasLost,
-    "CursorNeverMovesBack",
-    () => `${segment.name}: the cursor went from ${from} to ${to}`,
+    "CursorIsMonotonic",
+    () => `${segment.name}: the cursor moved from ${from} to ${to}`,
   );
   hold(
     to <= segment.base + segment.committedMessageCount,

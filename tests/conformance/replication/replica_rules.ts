@@ -6,7 +6,7 @@
 
 import type { EventOf } from "./metadata_rules.ts";
 import type { Model, NodeModel, ReplicaModel, SegmentModel } from "./model.ts";
-import { need } from "./refusal.ts";
+import { need } from "./violation.ts";
 import { mustKnow } from "./writer_rules.ts";
 
 interface Place {
@@ -22,7 +22,7 @@ function placeOf(
 ): Place {
   const node = model.node(event.node);
   const segment = model.segment(event);
-  need(node.isUp, rule, "its process does not run");
+  need(node.isUp, rule, "the node is down");
   need(segment !== undefined, rule, "the segment doesn't exist yet");
   return { node, segment: segment!, replica: model.replica(node, segment!) };
 }
@@ -30,8 +30,8 @@ function placeOf(
 function mustBeCertain({ node, replica }: Place): void {
   need(
     !node.hasUnclearedPowerLoss && !replica.isUncertain,
-    "UncertainAcceptsNothing",
-    "it may have lost data",
+    "UncertainRejectsAppends",
+    "the replica is uncertain",
   );
 }
 
@@ -42,27 +42,29 @@ export function replicaAppend(model: Model, event: EventOf<"replicaAppend">): vo
   need(
     segment.members.includes(node.id) && segment.leader !== node.id,
     "ReplicaAppend",
-    () => `nodes ${segment.members} hold it, ${segment.leader} leads it`,
+    () => `the replicas are ${segment.members}, and the leader is ${segment.leader}`,
   );
-  need(!segment.isSealedAt(node.known), "ReplicaAppend", "the node knows that it is sealed");
-  need(!replica.isFenced, "FenceRefusesAppends", "the replica is fenced");
+  need(!segment.isSealedAt(node.applied), "ReplicaAppend", "the node has applied the seal");
+  need(!replica.isFenced, "FenceRejectsAppends", "the replica is fenced");
   mustBeCertain({ node, segment, replica });
   extend(segment, replica, event);
 }
 
-/** ⛔ A replica appends only at its own end, and only what the writer appended there. So replicas can't differ. */
+/**
+ * ⛔ A replica appends only at its log end, and only the writer's record for that position, so replicas never diverge.
+ */
 function extend(
   segment: SegmentModel,
   replica: ReplicaModel,
   event: { position: number; records: readonly number[] },
 ): void {
   const { position, records } = event;
-  // A replica that is being deleted doesn't count any more. This is a new log.
+  // A replica that is being deleted no longer counts. This append starts a new log.
   if (replica.isGoing && position === 0) {
     replica.length = 0;
     replica.isGoing = false;
   }
-  need(position === replica.length, "AppendsAtItsOwnEnd", `the log ends at ${replica.length}`);
+  need(position === replica.length, "AppendAtLogEnd", `the log ends at ${replica.length}`);
   for (let i = 0; i < records.length; i++) {
     need(
       segment.records[position + i] === records[i],
@@ -77,10 +79,7 @@ function extend(
   replica.ghost = 0;
 }
 
-/**
- * `CatchUp` up to the sealed length, otherwise `CopyTail`. If repair copies the segment, the node may not know the
- * seal.
- */
+/** `CatchUp` up to the sealed length, otherwise `CopyTail`. During a repair, the node may not have applied the seal. */
 export function copy(model: Model, event: EventOf<"copy">): void {
   const place = placeOf(model, event, "CopyTail");
   const { node, segment, replica } = place;
@@ -88,11 +87,15 @@ export function copy(model: Model, event: EventOf<"copy">): void {
   const isCatchUp = segment.isSealed && end <= segment.seal!.length;
   if (!isCatchUp) {
     need(
-      !segment.isSealedAt(node.known),
-      "SealedTakesNoCopies",
-      () => `it is sealed at ${segment.seal!.length}`,
+      !segment.isSealedAt(node.applied),
+      "SealedRejectsCopies",
+      () => `the sealed length is ${segment.seal!.length}`,
     );
-    need(segment.members.includes(node.id), "CopyTail", () => `nodes ${segment.members} hold it`);
+    need(
+      segment.members.includes(node.id),
+      "CopyTail",
+      () => `the replicas are ${segment.members}`,
+    );
     need(replica.isFenced, "CopyTail", "the replica is not fenced");
     need(
       end <= segment.copyTarget,
@@ -108,33 +111,33 @@ export function acknowledge(model: Model, event: EventOf<"acknowledge">): void {
   const { node, segment } = mustKnow(model, event, "Sync");
   const replica = model.replica(node, segment);
   const { length } = event;
-  need(segment.members.includes(node.id), "Sync", () => `nodes ${segment.members} hold it`);
-  need(!replica.isFenced, "FencedIsSilent", "the replica is fenced");
+  need(segment.members.includes(node.id), "Sync", () => `the replicas are ${segment.members}`);
+  need(!replica.isFenced, "NoAckWhenFenced", "the replica is fenced");
   mustBeCertain({ node, segment, replica });
-  need(length <= replica.length, "Sync", `its log ends at ${replica.length}`);
+  need(length <= replica.length, "Sync", `the log ends at ${replica.length}`);
   if (segment.partition.isSynced) replica.durable = Math.max(replica.durable, length);
   replica.told = Math.max(replica.told, length);
   segment.acks.set(node.id, Math.max(segment.acks.get(node.id) ?? 0, length));
 }
 
 /**
- * `Readable`, on any replica. The node may read only committed entries, and must get what the writer appended there. So
- * two reads can't differ.
+ * `Readable`, on any replica. A read must return only committed messages, exactly as the writer appended them, so two
+ * reads never differ.
  */
 export function read(model: Model, event: EventOf<"read">): void {
   const { segment } = placeOf(model, event, "Readable");
   const { known, offset, records } = event;
-  need(offset + records.length <= known, "Readable", `${known} entries are known to be committed`);
+  need(offset + records.length <= known, "Readable", `only ${known} messages are known committed`);
   need(
     known <= segment.readableEntries,
     "ReadsOnlyCommitted",
-    () => `${segment.readableEntries} entries are committed, it was read up to ${known}`,
+    () => `${segment.readableEntries} messages are committed, but the read allows ${known}`,
   );
   for (const [i, record] of records.entries()) {
     need(
       segment.entryAt(offset + i) === record,
       "ReadsAgree",
-      () => `entry ${offset + i} was written as ${segment.entryAt(offset + i)}`,
+      () => `message ${offset + i} was written as ${segment.entryAt(offset + i)}`,
     );
   }
 }
@@ -142,21 +145,21 @@ export function read(model: Model, event: EventOf<"read">): void {
 /** `Sync` of copied records. */
 export function sync(model: Model, event: EventOf<"sync">): void {
   const { segment, replica } = placeOf(model, event, "Sync");
-  need(event.length <= replica.length, "Sync", `its log ends at ${replica.length}`);
+  need(event.length <= replica.length, "Sync", `the log ends at ${replica.length}`);
   if (segment.partition.isSynced) replica.durable = Math.max(replica.durable, event.length);
 }
 
-/** Not in the specification: a full disk takes back records that were not acknowledged. */
+/** Not in the specification: a full disk rolls back unacknowledged records. */
 export function takeBack(model: Model, event: EventOf<"takeBack">): void {
-  const { segment, replica } = placeOf(model, event, "TakeBack");
+  const { segment, replica } = placeOf(model, event, "RollBack");
   const { length } = event;
-  need(length <= replica.length, "TakeBack", `its log ends at ${replica.length}`);
+  need(length <= replica.length, "RollBack", `the log ends at ${replica.length}`);
   const kept = Math.max(replica.durable, replica.told);
-  // A deleted segment needs no records. But if the node doesn't know that yet, it continues there.
+  // A deleted segment needs no records, but a node that has not applied the deletion continues at this length.
   need(
     segment.goneAt !== Infinity || length >= Math.min(kept, replica.length),
-    "AckedIsOnAMajority",
-    () => `${kept} records were acknowledged, but it takes back all after ${length}`,
+    "AckedIsReplicated",
+    () => `${kept} records were acknowledged, but the log is rolled back to ${length}`,
   );
   replica.ghost = Math.max(replica.ghost, replica.length);
   replica.length = length;
@@ -164,19 +167,19 @@ export function takeBack(model: Model, event: EventOf<"takeBack">): void {
 
 /** The part of `Learn` that truncates a replica at the sealed length. */
 export function cut(model: Model, event: EventOf<"cut">): void {
-  const { node, segment, replica } = placeOf(model, event, "CutSealed");
-  need(segment.isSealedAt(node.known), "CutSealed", "the node does not know that it is sealed");
+  const { node, segment, replica } = placeOf(model, event, "TruncateSealed");
+  need(segment.isSealedAt(node.applied), "TruncateSealed", "the node has not applied the seal");
   need(
     event.length === segment.seal!.length,
-    "CutSealed",
-    `it is sealed at ${segment.seal!.length}`,
+    "TruncateSealed",
+    `the sealed length is ${segment.seal!.length}`,
   );
   replica.length = Math.min(replica.length, event.length);
   replica.durable = Math.min(replica.durable, event.length);
   replica.told = Math.min(replica.told, event.length);
 }
 
-/** The end of `discard` and `delete`, unless a new replica has begun. */
+/** Completes a `discard` or `delete`, unless a new replica has been created since. */
 export function deleted(model: Model, event: EventOf<"deleted">): void {
   const { replica } = placeOf(model, event, "Delete");
   if (!replica.isGoing) return;
@@ -184,12 +187,10 @@ export function deleted(model: Model, event: EventOf<"deleted">): void {
   replica.isGoing = false;
 }
 
-/**
- * Not in the specification, where this is `LoseDisk`: a corrupt replica is deleted and copied from a complete one.
- */
+/** A corrupt replica is deleted and copied again from a complete one. The specification models this as `LoseDisk`. */
 export function discard(model: Model, event: EventOf<"discard">): void {
   const { node, segment, replica } = placeOf(model, event, "Discard");
-  need(segment.isSealedAt(node.known), "Discard", "the node does not know that it is sealed");
+  need(segment.isSealedAt(node.applied), "Discard", "the node has not applied the seal");
   const others = [...model.nodes.values()].filter((other) => other !== node);
   const whole = others.filter((other) =>
     (other.replicas.get(segment)?.length ?? 0) >= segment.seal!.length
@@ -202,12 +203,12 @@ export function discard(model: Model, event: EventOf<"discard">): void {
 /** Not in the specification: a node deletes a replica that repair has moved to another node. */
 export function remove(model: Model, event: EventOf<"delete">): void {
   const { node, segment, replica } = placeOf(model, event, "Delete");
-  if (segment.goneAt > node.known) {
-    need(segment.isSealedAt(node.known), "Delete", "the node does not know that it is sealed");
+  if (segment.goneAt > node.applied) {
+    need(segment.isSealedAt(node.applied), "Delete", "the node has not applied the seal");
     need(
-      !segment.holdersAt(node.known).includes(node.id),
+      !segment.holdersAt(node.applied).includes(node.id),
       "Delete",
-      "the node is in its replica set",
+      "the node is in the replica set",
     );
   }
   replica.isGoing = true;

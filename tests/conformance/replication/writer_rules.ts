@@ -1,5 +1,5 @@
 /**
- * Rules for a segment's writer: `OpenWriter`, `AppendEntry`, `Take`, `Commit`, `TakeCount`.
+ * Rules for a segment's writer: `OpenWriter`, `AppendMessage`, `Consume`, `Commit`, `ProposeRollover`.
  *
  * @module
  */
@@ -8,9 +8,9 @@ import type { EventOf } from "./metadata_rules.ts";
 import { isForThisState } from "./metadata_rules.ts";
 import { isMove, type Model, type NodeModel, type SegmentModel } from "./model.ts";
 import { checkCommit, checkMove, checkProposal } from "./properties.ts";
-import { need } from "./refusal.ts";
+import { need } from "./violation.ts";
 
-/** The event's node and segment. The node must know the segment. */
+/** Returns the event's node and segment. The segment must be in the node's metadata. */
 export function mustKnow(
   model: Model,
   event: { node: number; partition: string; segment: number },
@@ -18,13 +18,13 @@ export function mustKnow(
 ): { node: NodeModel; segment: SegmentModel } {
   const node = model.node(event.node);
   const segment = model.segment(event);
-  need(node.isUp, rule, "its process does not run");
+  need(node.isUp, rule, "the node is down");
   need(segment !== undefined, rule, "the segment doesn't exist yet");
   need(
-    segment!.openedAt <= node.known,
+    segment!.openedAt <= node.applied,
     rule,
     () =>
-      `the segment was opened at ${segment!.openedAt}, the node knows metadata up to ${node.known}`,
+      `the segment was opened at ${segment!.openedAt}, but the applied index is ${node.applied}`,
   );
   return { node, segment: segment! };
 }
@@ -33,24 +33,24 @@ export function mustKnow(
 export function openWriter(model: Model, event: EventOf<"openWriter">): void {
   const { node, segment } = mustKnow(model, event, "OpenWriter");
   const replica = model.replica(node, segment);
-  need(segment.leader === node.id, "OpenWriter", `node ${segment.leader} leads it`);
-  need(!segment.isEndingAt(node.known), "OpenWriter", "the node knows that it is being sealed");
+  need(segment.leader === node.id, "OpenWriter", `the leader is node ${segment.leader}`);
+  need(!segment.isEndingAt(node.applied), "OpenWriter", "the node has applied BeginSeal");
   need(
-    segment.runAt(node.known) === node.run,
+    segment.runAt(node.applied) === node.run,
     "WriterNeverResumes",
-    () => `run ${segment.runAt(node.known)} may write it, this is run ${node.run}`,
+    () => `only node epoch ${segment.runAt(node.applied)} may write, but this is ${node.run}`,
   );
   need(
     segment.opened === 0 || (segment.isAlone && segment === segment.partition.open),
     "SingleWriterPerSegment",
-    "it had a writer",
+    "the segment already had a writer",
   );
-  need(segment.begunAt === Infinity || segment.opened === 0, "OpenWriter", "it is being sealed");
-  need(event.length === replica.length, "OpenWriter", `its log holds ${replica.length} records`);
-  need(segment.isAlone || event.length === 0, "OpenWriter", "a shared segment begins empty");
+  need(segment.begunAt === Infinity || segment.opened === 0, "OpenWriter", "it is sealing");
+  need(event.length === replica.length, "OpenWriter", `the log has ${replica.length} records`);
+  need(segment.isAlone || event.length === 0, "OpenWriter", "a replicated log must start empty");
   segment.opened++;
   segment.writer = { node: node.id, phase: "open", readTo: 0 };
-  // The only replica syncs everything before it resumes, which commits it.
+  // A single replica syncs all its records before it resumes, which commits them.
   replica.durable = replica.told = event.length;
   segment.acks.set(node.id, event.length);
   segment.committed = event.length;
@@ -62,17 +62,17 @@ function mustWrite(
   rule: string,
 ): SegmentModel {
   const { node, segment } = mustKnow(model, event, rule);
-  need(segment.writer?.node === node.id, rule, "the node is not its writer");
-  need(!segment.isEndingAt(node.known), rule, "the node knows that it is being sealed");
+  need(segment.writer?.node === node.id, rule, "the node is not the writer");
+  need(!segment.isEndingAt(node.applied), rule, "the node has applied BeginSeal");
   return segment;
 }
 
-/** `AppendEntry` and `Take`. A batch is one step for each entry. */
+/** `AppendMessage` and `Consume`. A batch is one step per message. */
 export function append(model: Model, event: EventOf<"append">): void {
-  const segment = mustWrite(model, event, "AppendEntry");
+  const segment = mustWrite(model, event, "AppendMessage");
   const node = model.node(event.node);
   const replica = model.replica(node, segment);
-  need(segment.writer!.phase === "open", "AppendEntry", `it is ${segment.writer!.phase}`);
+  need(segment.writer!.phase === "open", "AppendMessage", `it is ${segment.writer!.phase}`);
   need(
     segment.openedAt <= node.leaseAt,
     "AppendsUnderLease",
@@ -81,16 +81,16 @@ export function append(model: Model, event: EventOf<"append">): void {
         ? "the node holds no lease"
         : `its lease is for metadata up to ${node.leaseAt}, but the segment was opened at ${segment.openedAt}`,
   );
-  need(!replica.isFenced, "FenceRefusesAppends", "the writer's own replica is fenced");
+  need(!replica.isFenced, "FenceRejectsAppends", "the writer's own replica is fenced");
   need(
     !replica.isUncertain && !node.hasUnclearedPowerLoss,
-    "UncertainAcceptsNothing",
-    "it may have lost data",
+    "UncertainRejectsAppends",
+    "the replica is uncertain",
   );
   need(
     event.position === replica.length &&
       (segment.isAlone || event.position === segment.records.length),
-    "AppendsAtItsOwnEnd",
+    "AppendAtLogEnd",
     () => `the log ends at ${replica.length}`,
   );
   if (event.records.some(isMove)) mustBeTake(segment, event);
@@ -100,38 +100,38 @@ export function append(model: Model, event: EventOf<"append">): void {
   replica.ghost = 0;
 }
 
-/** ⛔ Only one move is in flight at a time. The entries that it passes were read and committed before, or were trimmed. */
+/** ⛔ At most one cursor move is in flight. The messages that it passes must be committed and read, or trimmed. */
 function mustBeTake(segment: SegmentModel, { records, position }: EventOf<"append">): void {
   const cursor = segment.cursorAfter(position);
   const to = -records[0]! - 1;
-  // It only repeats the cursor: a table of producers, or a transaction's beginning or end with what belongs to that,
-  // or the queues with their new lists.
+  // These records only repeat the cursor: a producer state table, the start or end of a transaction with its related
+  // records, or queue state with its new delay lists.
   if (to === cursor && records.every((record) => !isMove(record) || record === records[0])) return;
-  need(records.length === 1, "Take", "a move is appended alone");
+  need(records.length === 1, "Consume", "a cursor move must be appended alone");
   const { unawaited } = segment;
   const settled = segment.cursorAfter(Math.max(segment.committed, unawaited?.length ?? 0));
-  need(cursor === settled, "Take", `a move to ${cursor} is not committed yet`);
-  need(to >= (unawaited?.from ?? cursor), "CursorNeverMovesBack", `the cursor is at ${cursor}`);
+  need(cursor === settled, "Consume", `a move to ${cursor} is not committed yet`);
+  need(to >= (unawaited?.from ?? cursor), "CursorIsMonotonic", `the cursor is at ${cursor}`);
   need(
     to <= segment.base + segment.committedMessageCount,
-    "Take",
-    () => `${segment.base + segment.committedMessageCount} entries are committed`,
+    "Consume",
+    () => `${segment.base + segment.committedMessageCount} messages are committed`,
   );
   const readTo = Math.max(segment.writer!.readTo, segment.partition.firstOffset);
-  need(to === cursor || to <= readTo, "NoneSkipped", () => `entries were read up to ${readTo}`);
+  need(to === cursor || to <= readTo, "NoneSkipped", () => `messages were read up to ${readTo}`);
 }
 
-/** `DoNotWait`. A smaller move may follow, since no client got an entry (spec/DECISIONS.md, 20). */
+/** `TimeOutGet`. A smaller move may follow, because no client received the messages. */
 export function doNotWait(model: Model, event: EventOf<"doNotWait">): void {
   const segment = model.segment(event);
-  if (segment?.writer?.node !== event.node) return; // another node has taken over
+  if (segment?.writer?.node !== event.node) return; // another node has become the leader
   const from = segment.unawaited?.from ?? segment.cursorAfter(segment.committed);
   segment.unawaited = { length: segment.records.length, from };
 }
 
-/** `Take`. The consumed entries must be committed, and must be what the writer appended there. */
+/** `Consume`. The messages must be committed, and must match those that the writer appended. */
 export function take(model: Model, event: EventOf<"take">): void {
-  const { node, segment } = mustKnow(model, event, "Take");
+  const { node, segment } = mustKnow(model, event, "Consume");
   const { partition } = segment;
   let at = partition.segments.findLastIndex(({ base }) => base <= event.offset);
   let offset = event.offset;
@@ -142,24 +142,24 @@ export function take(model: Model, event: EventOf<"take">): void {
     ) {
       if (++at >= partition.segments.length) at = -1;
     }
-    need(at >= 0, "ReadsOnlyCommitted", `entry ${offset} is not committed`);
+    need(at >= 0, "ReadsOnlyCommitted", `message ${offset} is not committed`);
     const holder = partition.segments[at]!;
     need(
       holder.entryAt(offset - holder.base) === record,
       "ReadsAgree",
-      () => `entry ${offset} was written as ${holder.entryAt(offset - holder.base)}`,
+      () => `message ${offset} was written as ${holder.entryAt(offset - holder.base)}`,
     );
     offset++;
   }
   if (segment.writer?.node === node.id) segment.writer.readTo = offset;
 }
 
-/** `Commit`, one step for each record. After this, clients get their responses. */
+/** `Commit`, one step per record. Clients receive their responses afterwards. */
 export function commit(model: Model, event: EventOf<"commit">): void {
   const segment = mustWrite(model, event, "Commit");
   const replica = model.replica(model.node(event.node), segment);
   const { length } = event;
-  need(segment.writer!.phase !== "counted", "CountIsFinal", "its count was taken");
+  need(segment.writer!.phase !== "counted", "CountIsFinal", "the seal is already proposed");
   need(
     length > segment.committed && length <= replica.length,
     "Commit",
@@ -183,21 +183,21 @@ export function commit(model: Model, event: EventOf<"commit">): void {
   if (isOver) segment.unawaited = null;
 }
 
-/** The segment is closed: it is full, or there is another reason for a rollover. */
+/** The segment is closed for a rollover, because it is full or for another reason. */
 export function close(model: Model, event: EventOf<"close">): void {
-  const { node, segment } = mustKnow(model, event, "AppendEntry");
+  const { node, segment } = mustKnow(model, event, "AppendMessage");
   if (segment.writer?.node !== node.id) return;
   if (segment.writer.phase === "open") segment.writer.phase = "closed";
 }
 
 /** The writer stops and takes no more steps. */
 export function abandon(model: Model, event: EventOf<"abandon">): void {
-  const { node, segment } = mustKnow(model, event, "AppendEntry");
+  const { node, segment } = mustKnow(model, event, "AppendMessage");
   if (segment.writer?.node === node.id) segment.writer = null;
 }
 
 /**
- * Whether a seal has the right cursor: the one after `length` records, or a later one if those entries were trimmed.
+ * Whether a seal has the correct cursor: the one after `length` records, or a later one if those messages were trimmed.
  */
 export function isCarriedOver(
   segment: SegmentModel,
@@ -207,22 +207,26 @@ export function isCarriedOver(
   return cursor === after || (cursor > after && cursor <= segment.partition.firstOffset);
 }
 
-/** `TakeCount`. If the proposal got lost, it is repeated with the same count. */
+/** `ProposeRollover`. A lost proposal is retried with the same count. */
 export function takeCount(model: Model, event: EventOf<"takeCount">): void {
   const { count, length, cursor } = event;
   const { run } = model.node(event.node);
-  // A proposal may be repeated after the writer has changed.
+  // A proposal may be retried after the writer has changed.
   const isAgain = model.segment(event)?.proposals.some((sent) =>
     sent.run === run && sent.count === count && sent.length === length && sent.cursor === cursor
   );
   if (isAgain) return;
-  const segment = mustWrite(model, event, "TakeCount");
-  need(segment.writer!.phase !== "open", "TakeCount", "it is open for appends");
-  need(length === segment.committed, "TakeCount", `${segment.committed} records are committed`);
+  const segment = mustWrite(model, event, "ProposeRollover");
+  need(segment.writer!.phase !== "open", "ProposeRollover", "the segment is still open");
+  need(
+    length === segment.committed,
+    "ProposeRollover",
+    `${segment.committed} records are committed`,
+  );
   need(
     count === segment.entriesBefore(length),
-    "TakeCount",
-    () => `${segment.entriesBefore(length)} entries are among them`,
+    "ProposeRollover",
+    () => `the log has ${segment.entriesBefore(length)} messages`,
   );
   need(
     isCarriedOver(segment, { length, cursor }),

@@ -1,6 +1,6 @@
 /**
- * Compares what nodes append with `spec/Transactions.tla`. It reads the bytes of the records themselves, so the code reports
- * nothing for it. What is committed, and what a seal has kept, it takes from the checker of `spec/Walrus.tla`.
+ * Validates the nodes' appends against `spec/Transactions.tla`. It decodes the appended records, so the product emits
+ * no extra events for it. The checker for `spec/Walrus.tla` provides the committed and sealed lengths.
  *
  * @module
  */
@@ -20,22 +20,22 @@ import {
 } from "../../../server/features/transactions/transactional_id.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import type { Model, SegmentModel } from "../replication/model.ts";
-import { RefusedEventError } from "../replication/refusal.ts";
+import { RejectedEventError } from "../replication/violation.ts";
 import { type IdEntry, type Placed, type Step, TransactionRules } from "./rules.ts";
 
-/** A leader appends. */
+/** An append by a leader. */
 export type AppendEvent = SegmentEvent & { kind: "append" };
 
 /** Checks the appends of one simulation. */
 export class TransactionChecker {
   readonly #model: Model;
   readonly #rules: TransactionRules;
-  /** The steps of each segment. A lone replica may write a position again. */
+  /** The steps of each segment. A single replica may overwrite a position. */
   readonly #places: Map<SegmentModel, { position: number; isCut: boolean }[]> = new Map();
   #appending: SegmentModel | null = null;
   #count = 0;
 
-  /** `model` has accepted each event before this gets it. */
+  /** `model` must have accepted each event before this checker receives it. */
   constructor(model: Model) {
     this.#model = model;
     this.#rules = new TransactionRules((partition) => {
@@ -44,12 +44,12 @@ export class TransactionChecker {
     });
   }
 
-  /** How many steps of transactions were accepted. */
+  /** Number of accepted transaction steps. */
   get count(): number {
     return this.#count;
   }
 
-  /** Returns why the specification doesn't allow the append, or `null`. */
+  /** Returns the reason why the specification rejects the append, or `null`. */
   accept(event: AppendEvent): string | null {
     const segment = this.#appending = this.#model.segment(event)!;
     const places = this.#places.get(segment) ?? [];
@@ -76,7 +76,7 @@ export class TransactionChecker {
         steps.push({ ...step, isCommitted, isInLog });
       }
     }
-    // The specification promises nothing after a loss, and an administrator may abort what hangs.
+    // The specification guarantees nothing after data loss, and an operator may abort hanging transactions.
     if (steps.length === 0 || this.#model.partitions.values().some(({ hasLost }) => hasLost)) {
       return null;
     }
@@ -85,13 +85,13 @@ export class TransactionChecker {
       this.#count += steps.length;
       return null;
     } catch (error) {
-      if (!(error instanceof RefusedEventError)) throw error;
+      if (!(error instanceof RejectedEventError)) throw error;
       return `the append to ${segment.name} at ${event.position} violates Transactions.tla: ${error.message}`;
     }
   }
 }
 
-/** A partition, and no later one of its name. */
+/** Identifies a partition, and distinguishes it from a later partition with the same name. */
 function nameOf({ partition: { name, segments } }: SegmentModel): string {
   return `${name} ${segments[0]!.number}`;
 }
@@ -100,7 +100,7 @@ function bornName({ topicEpoch, partition }: PartitionWithEpoch): string {
   return `${partition} ${topicEpoch}`;
 }
 
-/** What a partition's record says. */
+/** Decodes the steps in a partition's record. */
 function stepsIn(reader: RecordReader): Step[] {
   if (reader.isControl) {
     const step = stepIn(reader.payload());
@@ -115,14 +115,14 @@ function stepsIn(reader: RecordReader): Step[] {
   return isTransactional ? [{ kind: "batch", producerId, epoch: producerEpoch }] : [];
 }
 
-/** What a record of the coordinator says. */
+/** Decodes the steps in a coordinator record. */
 function entriesIn({ bytes, end, isControl, recordStart }: RecordReader): Step[] {
   if (isControl) return [];
   const messages = messagesOf({ bytes: bytes.subarray(recordStart, end), firstOffset: 0 });
   return [...messages].flatMap((message) => stepOfEntry(decodeOffsetRecord(message)) ?? []);
 }
 
-/** `null`: it is the tombstone of a change, which says nothing. */
+/** Returns `null` for the tombstone of a change record, which carries no state. */
 function stepOfEntry(entry: OffsetRecord): Step | null {
   if (entry.kind === "offset") {
     const key = offsetKey({ groupId: entry.groupId, partition: entry.partition.name });

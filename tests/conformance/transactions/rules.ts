@@ -1,13 +1,13 @@
 /**
- * The conditions of the actions in `spec/Transactions.tla`, for what coordinators and leaders append. Each refusal has
- * the name of the rule that the specification can switch off.
+ * The guards of the actions in `spec/Transactions.tla`, applied to the appends of coordinators and partition leaders.
+ * Each violation carries the name of the corresponding rule in the specification.
  *
  * @module
  */
 
-import { need } from "../replication/refusal.ts";
+import { need } from "../replication/violation.ts";
 
-/** An entry of the coordinator. `partitions`: those in which the transaction is open, or hasn't ended yet. */
+/** A coordinator entry. `partitions` lists those in which the transaction is open or has no marker yet. */
 export interface IdEntry {
   readonly kind: "id";
   readonly name: string;
@@ -16,18 +16,18 @@ export interface IdEntry {
   readonly epoch: number;
   readonly transaction: bigint;
   readonly partitions: readonly string[];
-  /** Whether the transaction is decided, and how. */
+  /** The transaction's outcome, if it is decided. */
   readonly isCommit: boolean | null;
-  /** The groups' positions that wait for the decision, as `PARTITION GROUP`. */
+  /** The pending transactional offsets, each as `PARTITION GROUP`. */
   readonly pending: readonly string[];
 }
 
-/** An entry that only adds to the id's open transaction. In the specification it is an entry with the whole state. */
+/** An entry that only adds to the open transaction. The specification models it as an entry with the complete state. */
 export interface Addition extends Pick<IdEntry, "name" | "partitions" | "pending"> {
   readonly kind: "added";
 }
 
-/** What a record says about transactions. */
+/** The transactional effect of a record. */
 export type Step =
   | IdEntry
   | Addition
@@ -41,32 +41,34 @@ export type Step =
     readonly transaction: bigint;
   };
 
-/** Where a record is. */
+/** The location of a record. */
 export interface Place {
-  /** Whether the record is committed, or a seal has kept it. */
+  /** Whether the record is committed, or was retained by a seal. */
   readonly isCommitted: () => boolean;
-  /** Whether the leader that appends now has it in its log, or in an earlier segment. */
+  /** Whether the record is in the current leader's log, or in an earlier segment. */
   readonly isInLog: () => boolean;
 }
 
-/** A step at its place. */
+/** A step with its location. */
 export type Placed<T = Step> = T & Place;
 
-/** The specification's `table`, behind one record. */
+/** The specification's `table` after one record. */
 interface Table {
   readonly open: bigint | null;
   readonly epoch: number;
   readonly ended: bigint;
 }
 
-/** The transactions of one cluster. */
+/** Tracks the transactions of one cluster, and checks each append against the rules. */
 export class TransactionRules {
-  /** All entries of the coordinators by their ids, and by their transactions. */
+  /** All coordinator entries, by transactional id and by transaction. */
   readonly #ids: Map<string, Placed<IdEntry>[]> = new Map();
   readonly #transactions: Map<bigint, Placed<IdEntry>[]> = new Map();
-  /** By partition and producer. */
+  /** Keyed by partition and producer. */
   readonly #tables: Map<string, Placed<Table>[]> = new Map();
-  /** The moves that came after a transaction had a position pending, by position and transaction. They may replace it. */
+  /**
+   * Offset commits that followed a pending transactional offset and may supersede it, by offset key and transaction.
+   */
   readonly #laterMoves: Map<string, Map<bigint, Place[]>> = new Map();
   readonly #isDeleted: (partition: string) => boolean;
 
@@ -74,7 +76,7 @@ export class TransactionRules {
     this.#isDeleted = isDeleted;
   }
 
-  /** Checks one append. `partition` names no later one of its name. @throws {RefusedEventError} */
+  /** Checks one append. `partition` must be unique across recreated topics. @throws {RejectedEventError} */
   append(partition: string, steps: readonly Placed[]): void {
     for (const [i, step] of steps.entries()) {
       if (step.kind === "id") this.#entry(step, steps);
@@ -84,10 +86,14 @@ export class TransactionRules {
       else if (step.kind === "ended") this.#ended(partition, step, steps[i + 1]);
       else if (step.kind === "batch") {
         const { epoch, open } = this.#table(partition, step.producerId);
-        need(open !== null, "BeginWithBatch", `producer ${step.producerId} has nothing open`);
-        need(epoch === step.epoch, "SameEpochContinues", `${open} has the epoch ${epoch}`);
+        need(
+          open !== null,
+          "BeginWithBatch",
+          `producer ${step.producerId} has no open transaction`,
+        );
+        need(epoch === step.epoch, "SameEpochContinues", `${open} has epoch ${epoch}`);
       } else if (step.kind === "marker") {
-        need(steps[i - 1]?.kind === "ended", "AppendEnd", "a marker comes without its end");
+        need(steps[i - 1]?.kind === "ended", "AppendEnd", "a marker has no end record");
       }
     }
   }
@@ -123,11 +129,11 @@ export class TransactionRules {
     const { transaction } = last;
     const isSame = entry.transaction === transaction;
     if (entry.state !== "idle" && !isSame) {
-      need(entry.transaction > transaction, "NumberHasSegment", `${transaction} came before`);
+      need(entry.transaction > transaction, "NumberHasSegment", `${transaction} is not lower`);
     }
-    // An idle id keeps the number, also when its producer aborts nothing after that.
+    // An idle id retains its transaction number, even if its producer later aborts an empty transaction.
     if (isSame && last.isCommit !== null && entry.state !== "idle") {
-      need(entry.isCommit === last.isCommit, "DecidedOnce", `${transaction} is decided already`);
+      need(entry.isCommit === last.isCommit, "DecidedOnce", `${transaction} is already decided`);
     }
     for (const partition of last.partitions) {
       if ((isSame && entry.partitions.includes(partition)) || this.#isDeleted(partition)) continue;
@@ -144,14 +150,14 @@ export class TransactionRules {
       need(
         isMoved || isReplaced,
         "OffsetsWithDecision",
-        `the commit of ${transaction} doesn't move ${key}`,
+        `the commit of ${transaction} omits the offset ${key}`,
       );
     }
   }
 
   #begins(partition: string, step: Placed<Step & { kind: "begins" | "ended" }>, next?: Step): void {
     const { epoch, producerId, transaction } = step;
-    // One entry may add the partition and decide, which raises the epoch.
+    // A single entry may both add the partition and decide, which bumps the epoch.
     const isJoined = this.#committed(transaction).some((entry) =>
       entry.partitions.includes(partition) && entry.producerId === producerId &&
       (entry.epoch === epoch || (entry.state !== "open" && entry.epoch === epoch + 1))
@@ -159,8 +165,8 @@ export class TransactionRules {
     need(isJoined, "Joins", `no committed entry adds ${partition} to ${transaction}`);
     const { ended, open } = this.#table(partition, producerId);
     need(open === null, "NextWaitsForDone", `${open} is still open`);
-    need(transaction > ended, "OnlyNewerOpens", `${ended} has ended here`);
-    need(next?.kind === "batch", "BeginWithBatch", `${transaction} begins without a batch`);
+    need(transaction > ended, "OnlyNewerOpens", `${ended} has already ended`);
+    need(next?.kind === "batch", "BeginWithBatch", `${transaction} starts without a batch`);
     push(this.#tables, `${partition} ${producerId}`, { ...step, open: transaction, ended });
   }
 
@@ -173,7 +179,7 @@ export class TransactionRules {
     const marker = next?.kind === "marker" ? next.isCommit : null;
     need(
       marker === (isOpen ? decision!.isCommit : null),
-      "EndsNameTheirTransaction",
+      "MarkerChecksTransaction",
       `the end of ${transaction} has the marker ${marker}, while ${before.open} is open`,
     );
     push(this.#tables, `${partition} ${producerId}`, {
@@ -188,7 +194,7 @@ export class TransactionRules {
     return this.#transactions.get(transaction)?.filter(({ isCommitted }) => isCommitted()) ?? [];
   }
 
-  /** By the log alone: a leader that knows more or less in its memory breaks one of the rules. */
+  /** Derives the table from the log alone. A leader whose in-memory state differs violates one of the rules. */
   #table(partition: string, producerId: bigint): Table {
     return this.#tables.get(`${partition} ${producerId}`)?.findLast(({ isInLog }) => isInLog()) ??
       { open: null, epoch: 0, ended: 0n };

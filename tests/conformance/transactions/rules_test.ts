@@ -21,10 +21,10 @@ const BEGINS: Step = { kind: "begins", ...producer, transaction: 5n };
 const ENDED: Step = { ...BEGINS, kind: "ended" };
 const MARKER: Step = { kind: "marker", producerId: 7n, isCommit: true };
 const NEXT = id({ transaction: 6n });
-/** A whole transaction, and the beginning of the next one. */
+/** A complete transaction, and the start of the next one. */
 const APPENDS = [[OPEN], [BEGINS, BATCH], [BATCH], [COMMIT, MOVE], [ENDED, MARKER], [NEXT]];
 
-/** Returns the rule that refuses one of the appends. `uncommitted`: the index of one that isn't committed. */
+/** Returns the rule that rejects one of the appends. `uncommitted` is the index of an uncommitted append. */
 function ruleOf(appends: readonly Step[][], uncommitted = -1): string | null {
   const rules = new TransactionRules(() => false);
   try {
@@ -40,7 +40,7 @@ function ruleOf(appends: readonly Step[][], uncommitted = -1): string | null {
 
 const after = (count: number, ...steps: Step[]) => ruleOf([...APPENDS.slice(0, count), steps]);
 
-Deno.test("TransactionRules accepts a transaction, and refuses each broken rule", () => {
+Deno.test("TransactionRules accepts a valid transaction, and detects each rule violation", () => {
   assert.equal(ruleOf(APPENDS), null);
   assert.equal(ruleOf(APPENDS, 0), "Joins");
   assert.equal(ruleOf(APPENDS, 3), "DecisionIsCommittedFirst");
@@ -52,8 +52,8 @@ Deno.test("TransactionRules accepts a transaction, and refuses each broken rule"
   assert.equal(after(4, { ...BATCH, epoch: 1 }), "SameEpochContinues");
   assert.equal(after(4, id({ state: "aborting", isCommit: false })), "DecidedOnce");
   assert.equal(after(4, id({ state: "idle", isCommit: true, partitions: [] })), "DoneIsCommitted");
-  assert.equal(after(4, ENDED), "EndsNameTheirTransaction");
-  assert.equal(after(4, ENDED, { ...MARKER, isCommit: false }), "EndsNameTheirTransaction");
+  assert.equal(after(4, ENDED), "MarkerChecksTransaction");
+  assert.equal(after(4, ENDED, { ...MARKER, isCommit: false }), "MarkerChecksTransaction");
   assert.equal(after(4, MARKER), "AppendEnd");
   assert.equal(after(5, BEGINS, BATCH), "OnlyNewerOpens");
   assert.equal(after(5, id({ transaction: 4n })), "NumberHasSegment");

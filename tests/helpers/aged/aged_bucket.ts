@@ -1,6 +1,6 @@
 /**
- * The bucket of an aged cluster (`aged_metadata.ts`). Its old objects are generated when somebody lists or reads them. New
- * ones, and deletions, are kept in memory.
+ * The bucket of an aged cluster (`aged_metadata.ts`). Its initial objects are generated on demand when they are listed
+ * or read. New objects and deletions are stored in memory.
  *
  * @module
  */
@@ -28,40 +28,40 @@ import {
 } from "../../../world/mod.ts";
 import type { RepeatedSegment } from "./repeated_segment.ts";
 
-/** The content and the date of an object. */
+/** The content and modification time of an object. */
 interface Stored {
   readonly lengthBytes: number;
   readonly modifiedMs: number;
   slice(start: number, end: number): Uint8Array;
 }
 
-/** The old objects of one partition in `segments/` or `manifests/`. All partitions share `files`, which is in order. */
+/** The initial objects of one partition in `segments/` or `manifests/`. All partitions share the sorted `files`. */
 interface Directory {
   readonly prefix: string;
   readonly files: readonly { name: string; stored: Stored }[];
 }
 
-/** What the bucket has at first. All partitions have these segments and manifests. */
+/** The initial content of the bucket. Every partition has these segments and manifests. */
 export interface AgedContent {
   readonly clusterId: string;
   readonly partitions: readonly string[];
   readonly segments: readonly SegmentInfo[];
-  /** In the order of their sequence numbers, from 1 on. */
+  /** Ordered by sequence number, starting at 1. */
   readonly manifests: readonly Uint8Array[];
   readonly content: RepeatedSegment;
 }
 
-/** See above. `serveAsS3()` gives it to real nodes. */
+/** An object store with generated content. `serveAsS3()` exposes it to real nodes. */
 export class AgedBucket implements ObjectStore {
   readonly url = "s3://backups";
-  /** The bucket's date. A simulation sets its own. */
+  /** The bucket's wall clock. A simulation replaces it. */
   wallMs: () => number = Date.now;
-  /** The old objects that were deleted. */
+  /** Names of the initial objects that were deleted. */
   readonly deleted: Set<string> = new Set();
-  /** In the order of their prefixes. */
+  /** Sorted by prefix. */
   readonly #directories: Directory[];
   readonly #written: Map<string, Stored> = new Map();
-  /** Their names in order; `null`: they must be sorted again. */
+  /** Sorted names of the new objects. `null` if they must be sorted again. */
   #names: string[] | null = null;
 
   constructor({ clusterId, content, manifests, partitions, segments }: AgedContent) {
@@ -157,7 +157,7 @@ export class AgedBucket implements ObjectStore {
     this.#names = null;
   }
 
-  /** The old objects, from the first one whose name passes the test. */
+  /** Yields the initial objects, starting at the first name for which `isReached` is true. */
   *#oldFrom(isReached: (name: string) => boolean): Generator<ObjectInfo & { stored: Stored }> {
     const directories = this.#directories;
     const first = firstWhere(directories, ({ prefix }) => isReached(`${prefix}~`));
@@ -196,7 +196,7 @@ function infoOf(name: string, { lengthBytes, modifiedMs }: Stored): ObjectInfo {
   return { name, lengthBytes, modifiedMs, isArchived: false };
 }
 
-/** The index of the first item that passes the test, which all later ones pass, too. */
+/** Binary search: returns the index of the first item that satisfies `test`. All later items must satisfy it, too. */
 function firstWhere<T>(items: readonly T[], test: (item: T) => boolean): number {
   let low = 0;
   for (let high = items.length; low < high;) {

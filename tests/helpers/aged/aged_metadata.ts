@@ -1,8 +1,8 @@
 /**
- * The metadata of a cluster with millions of offloaded segments, as the product would have folded them.
+ * Generates the metadata of a cluster with millions of offloaded segments, folded as the server would fold them.
  *
- * All partitions have the same history, and all segments the same content. So a few manifests and one object stand for all
- * (`aged_bucket.ts`).
+ * All partitions have the same history, and all segments have the same content. A few manifests and one object can
+ * therefore represent all of them (`aged_bucket.ts`).
  *
  * @module
  */
@@ -31,44 +31,44 @@ import { creation } from "../metadata/mod.ts";
 import { AgedBucket } from "./aged_bucket.ts";
 import { RepeatedSegment } from "./repeated_segment.ts";
 
-/** The topic. Partition 3 is `aged/3`. */
+/** The topic's name. Its partition 3 is `aged/3`. */
 export const AGED_TOPIC = "aged";
-/** The offset of each partition's first message. */
+/** The log start offset of each partition. */
 export const AGED_FIRST_OFFSET: number = 2 ** 32 + 1000;
 
 const DAY_MS = 86_400_000;
-/** The most offloaded segments that wait for their fold. */
+/** Maximum number of offloaded segments that are not folded yet. */
 const UNFOLDED = 3;
 
-/** See {@link agedMetadata}. */
+/** Options of {@link agedMetadata}. */
 export interface AgedOptions {
   readonly clusterId: string;
-  /** The date. The offloaded segments were sealed in the year before the last week, and the others in that week. */
+  /** The current time. Local segments were sealed in the last week, and offloaded segments in the year before. */
   readonly wallMs: number;
   readonly partitions: number;
-  /** Segments of each partition that only the bucket has. */
+  /** Number of offloaded segments per partition. */
   readonly offloaded: number;
-  /** Segments of each partition that are on disks, too. Default: 0. */
+  /** Number of sealed segments per partition that also have local replicas. Default: 0. */
   readonly held?: number;
-  /** The nodes of a partition's held and open segments. The first one leads. Default: node 1. */
+  /** Returns the replica set of a partition's local and open segments, leader first. Default: node 1. */
   readonly replicasOf?: (partition: number) => readonly number[];
-  /** Size of a segment. Each GiB takes some seconds, once. Default: 16. */
+  /** Size of a segment, in MiB. Generating the content takes a few seconds per GiB, once. Default: 16. */
   readonly segmentMib?: number;
   readonly crc32c?: Crc32c | undefined;
 }
 
-/** What {@link agedMetadata} makes. */
+/** The result of {@link agedMetadata}. */
 export interface Aged {
-  /** It has no nodes yet. */
+  /** The metadata, without registered nodes. */
   readonly state: MetadataState;
   readonly bucket: AgedBucket;
-  /** Messages in each segment. */
+  /** Number of messages in each segment. */
   readonly segmentEntries: number;
-  /** The logs that the store of this node must have. */
+  /** Yields the logs that this node's log store must contain. */
   logsOf(node: number): Generator<{ name: string; positions: number; bytes: number }>;
 }
 
-/** Makes the metadata and the bucket of an aged cluster. */
+/** Generates the metadata and the bucket of an aged cluster. */
 export function agedMetadata(options: AgedOptions): Aged {
   const { clusterId, crc32c = crc32cByTables, offloaded, replicasOf = () => [1], wallMs } = options;
   const content = new RepeatedSegment({ mib: options.segmentMib ?? 16, crc32c, wallMs });
@@ -143,7 +143,7 @@ function historyOf(
   });
 }
 
-/** Writes the directory of node 1 of a new cluster with such metadata, as a restore does. The caller closes the disk. */
+/** Writes the data directory of node 1 of a new aged cluster, as a restore does. The caller closes the disk. */
 export async function writeAgedNode(
   world: { disk: Disk; clock: Clock; random: Random },
   options: Omit<AgedOptions, "clusterId" | "wallMs">,

@@ -1,5 +1,5 @@
 /**
- * The object of a segment that repeats one block. It takes a MiB of memory, however long it is.
+ * A segment object that repeats one block. It uses one MiB of memory regardless of its size.
  *
  * @module
  */
@@ -8,22 +8,22 @@ import { DataObjectWriter } from "../../../server/features/backup/mod.ts";
 import { type Crc32c, RECORD_HEADER_BYTES, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { keyedBatch } from "../records/mod.ts";
 
-/** Only all batches of a block together reach its size. */
+/** The layout of a block. It reaches the block size only with its last batch. */
 const BLOCK = { batches: 4, messages: 256, valueBytes: 1024 } as const;
 
 /**
- * Its messages have the present time, so a lookup by time ends in the first segment that metadata allows. Its header names
- * no real segment: the server never reads that.
+ * A generated segment object. Its messages have the current time, so a timestamp lookup ends in the first segment that
+ * the metadata allows. Its header identifies no real segment, but the server never reads those fields.
  */
 export class RepeatedSegment {
-  /** Messages. */
+  /** Number of messages. */
   readonly count: number;
   readonly payloadBytes: number;
-  /** Of the object. */
+  /** Size of the object. */
   readonly lengthBytes: number;
   /** See `SegmentInfo.sha256`. */
   readonly sha256: string;
-  /** The object is these, one after the other. */
+  /** The object is the concatenation of these chunks. */
   readonly #parts: Uint8Array[];
 
   constructor({ crc32c, mib, wallMs }: { mib: number; crc32c: Crc32c; wallMs: number }) {
@@ -47,7 +47,7 @@ export class RepeatedSegment {
     this.sha256 = writer.sha256!;
   }
 
-  /** A copy of the object's bytes from `start` to `end`. */
+  /** Returns a copy of the object's bytes from `start` to `end`. */
   slice(start: number, end: number): Uint8Array {
     const bytes = new Uint8Array(end - start);
     let at = 0;

@@ -1,7 +1,7 @@
 /**
- * Writes terabytes of sealed logs into a data directory, in seconds and with the product's encoders.
+ * Writes terabytes of sealed logs into a data directory within seconds, using the production encoders.
  *
- * ⚠ Their frames are holes in sparse files. A read finds them corrupt, so run nodes with `WALRUS_SCRUB_BYTES_PER_SECOND=0`.
+ * ⚠ The frames are holes in sparse files, and fail their checksums. Run nodes with `WALRUS_SCRUB_BYTES_PER_SECOND=0`.
  *
  * @module
  */
@@ -27,20 +27,20 @@ import { readCheckpoint } from "../../../storage/recovery/mod.ts";
 import { assert, type Clock, type Disk, type Random } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 
-/** Number of logs that were written at the same time. Their extents alternate in the files. */
+/** Number of logs that appear to have been written concurrently. Their extents are interleaved in the files. */
 const CONCURRENT_LOGS = 50;
 const FIRST_EXTENT_BYTES = 64 * 1024;
 const BATCH_BYTES = 8 << 20;
 
-/** One sealed log. Each position is a message. */
+/** One sealed log. It has no control records, so each position is a message. */
 export interface SealedLog {
   name: string;
   positions: number;
-  /** Payload bytes. */
+  /** Payload size, in bytes. */
   bytes: number;
 }
 
-/** What was written. */
+/** Statistics about the written logs. */
 export interface SealedLogsSummary {
   files: number;
   extents: number;
@@ -54,13 +54,13 @@ export interface SealedLogsTarget {
   readonly crc: Crc32c;
   readonly clock: Clock;
   readonly random: Random;
-  /** Creates a sparse file that has only its footer. */
+  /** Creates a sparse file that contains only its footer. */
   readonly putFile: (name: string, end: { offset: number; footer: Uint8Array }) => void;
 }
 
 /**
- * Adds cold logs to the store in `directory`, or to a new one. No process may use the directory, its last one must have
- * closed the store, and the store must have no cold logs yet.
+ * Adds cold logs to the log store in `directory`, and creates the store if necessary. An existing store must not be in
+ * use, must have been closed cleanly, and must have no cold logs yet.
  */
 export async function writeSealedLogs(
   directory: string,
@@ -76,7 +76,7 @@ export async function writeSealedLogs(
   return await writeSealedLogsTo({ ...world, putFile }, logs).finally(() => disk.close());
 }
 
-/** The same for any disk. The caller closes it. */
+/** Like {@link writeSealedLogs}, but for any disk. The caller closes the disk. */
 export async function writeSealedLogsTo(
   target: SealedLogsTarget,
   logs: Iterable<SealedLog>,
@@ -122,7 +122,7 @@ function* groupsOf(logs: Iterable<SealedLog>): Generator<SealedLog[]> {
   yield group;
 }
 
-/** Fills files of the largest size with extents, which double in size as those of a store do. */
+/** Fills data files of the maximum size with extents. As in a real log store, a log's extents double in size. */
 class SparseFiles {
   count = 0;
   extents = 0;
@@ -140,7 +140,7 @@ class SparseFiles {
     this.#number = options.firstNumber;
   }
 
-  /** Gives each log an id of the store's image, and extents. */
+  /** Assigns each log an id from the store's image, and allocates its extents. */
   place(group: readonly SealedLog[]): LogImage[] {
     const logs = group.map(({ bytes, name, positions }): LogImage => ({
       ...newLogImage(this.#image.nextLogId++, name, null),

@@ -1,5 +1,5 @@
 /**
- * A client and two fake nodes, in simulated time.
+ * A test fixture with a client and two fake nodes, in simulated time.
  *
  * @module
  */
@@ -10,10 +10,10 @@ import type { ClientOptions } from "../../../client/client_options.ts";
 import { FakeNode } from "./fake_node.ts";
 
 const PORT = 9091;
-/** Time limit of a request. */
+/** The request timeout. */
 export const TIMEOUT_MS = 1000;
 
-/** Two fake nodes, and a machine for the client, in simulated time. */
+/** Owns two fake nodes and a simulated host for the client. */
 export class Bench {
   readonly clock = new SimClock();
   readonly network = new SimNetwork(this.clock, new SeededRandom("client"));

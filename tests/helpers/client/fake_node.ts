@@ -1,6 +1,6 @@
 /**
- * A fake node for tests of the client's text protocol. It keeps topics in memory, uses the real codec, works on any network, and can misbehave
- * in the ways that a client must handle.
+ * A fake node for testing the text protocol client. It stores topics in memory, uses the real codec, and works on any
+ * network. It can simulate the failures that a client must handle.
  *
  * @module
  */
@@ -14,26 +14,26 @@ import {
 } from "../../../world/network.ts";
 import { FrameReader, parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
 
-/** How the node treats requests. */
+/** How the node handles requests. */
 export type FakeBehaviour =
   | "answer"
-  /** Executes requests, but sends no answer, except to `PING` and empty requests. */
+  /** Executes requests, but responds only to `PING` and empty requests. */
   | "silent"
-  /** Does nothing at all, like a stopped process. */
+  /** Ignores all requests, like a stopped process. */
   | "hung"
-  /** Executes a request, and closes the connection instead of answering. */
+  /** Executes a request, and closes the connection instead of responding. */
   | "close"
-  /** Executes requests, and answers with something that is not the protocol. */
+  /** Executes requests, and sends malformed responses. */
   | "garbage"
-  /** Refuses a request and closes the connection. Later requests have no effect. */
+  /** Rejects a request and closes the connection. Later requests have no effect. */
   | "goodbye"
-  /** Speaks TLS, so it can't read the client's requests. */
+  /** Expects TLS, so it can't parse the client's requests. */
   | "tls"
-  /** Answers `ERR` and does nothing. */
+  /** Responds with `ERR`, and executes nothing. */
   | "refuse"
-  /** Answers `unavailable` and does nothing. */
+  /** Responds with `unavailable`, and executes nothing. */
   | "unable"
-  /** Executes requests, and answers `outcome unknown`. */
+  /** Executes requests, and responds with `outcome unknown`. */
   | "doubt";
 
 /** Behaviours that also apply to `PING` and empty requests. */
@@ -43,7 +43,7 @@ const FAILS_CHECKS: ReadonlySet<FakeBehaviour> = new Set(["garbage", "refuse"]);
 const TLS_ALERT = Uint8Array.of(21, 3, 3, 0, 2, 2, 10);
 
 interface FakeTopic {
-  /** The values. */
+  /** The message values. */
   messages: Uint8Array[];
   /** Offset of the shared cursor. */
   cursor: number;
@@ -52,18 +52,18 @@ interface FakeTopic {
 /** A fake node, which serves until `stop()`. */
 export class FakeNode {
   behaviour: FakeBehaviour = "answer";
-  /** The answer to `METRICS`. */
+  /** The response to `METRICS`. */
   metrics: Record<string, unknown> = { id: 1, state: "Leader" };
   readonly topics = new Map<string, FakeTopic>();
-  /** Answers HTTP. A request is `GET /v1/nodes`, without its query. */
+  /** Returns the response to an HTTP request. `request` is like `GET /v1/nodes`, without the query string. */
   httpResponse: (request: string) => string = (request) =>
     request === "GET /v1/node"
       ? `HTTP/1.1 200 OK\r\n\r\n{"id":1,"raftLeader":1,"nodeCount":1}`
       : "HTTP/1.1 404 Not Found\r\n\r\n{}";
-  /** All requests except `PING`, `GET /live` and empty ones, as `COMMAND topic argument`, without the payload of a `PUT`. */
+  /** Received requests as `COMMAND topic argument`, without payloads. Omits `PING`, `GET /live` and empty requests. */
   readonly requests: string[] = [];
   pings = 0;
-  /** Largest number of requests that one read returned. */
+  /** Largest number of requests that arrived in one read. */
   requestsInOneRead = 0;
   readonly #listener: Listener;
   readonly #connections = new Set<Connection>();
@@ -86,7 +86,7 @@ export class FakeNode {
     return this.#connections.size;
   }
 
-  /** Returns the messages of a topic as text. */
+  /** Returns the messages of a topic as strings. */
   texts(topic: string): string[] {
     const messages = this.topics.get(topic)?.messages ?? [];
     return messages.map((message) => new TextDecoder().decode(message));
@@ -144,7 +144,7 @@ export class FakeNode {
     }
   }
 
-  /** It doesn't read the body, so the connection serves one request. */
+  /** Serves one HTTP request. The connection can't be reused, because the request body is not read. */
   async #respondHttp(connection: Connection, head: Uint8Array): Promise<void> {
     const [, request] = /^(\w+ [^ ?]+)/.exec(text(head))!;
     const isProbe = request === "GET /live";

@@ -1,5 +1,5 @@
 /**
- * A fake node on a TCP port of this machine, for examples and tests.
+ * A fake node on a local TCP port, for examples and tests.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * A record of what the kernel is told of files, for tests.
+ * Traces of a process's file I/O, for tests.
  *
  * @module
  */
 
-export * from "./kernel_record.ts";
+export * from "./io_trace.ts";

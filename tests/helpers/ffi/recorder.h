@@ -1,20 +1,20 @@
 /*
- * Records what the kernel is told of files: each write with its bytes, each sync, and how they ended. Tests build the shim
- * from the same sources with this file in front of each (`buildShim({ isRecording: true })`). If a process also starts with
- * that shim in LD_PRELOAD, the record has the runtime's own calls, too. WALRUS_RECORD names the record's file.
+ * Traces file I/O: each write with its bytes, each sync, and their results. Tests build the shim from the same sources,
+ * with this file included first (`buildShim({ isRecording: true })`). If a process also has that shim in LD_PRELOAD,
+ * the trace includes the runtime's own calls. WALRUS_RECORD specifies the trace file.
  *
- * A record is a sequence of events in the order in which they happened. Each has 8 doubles:
+ * A trace is a sequence of events in chronological order. Each event has 8 doubles:
  *
  * | doubles | field                                                                                       |
  * | ------- | ------------------------------------------------------------------------------------------- |
- * | 0       | 1 a write begins, 2 a sync begins, 3 one of them has ended                                  |
+ * | 0       | 1: a write starts, 2: a sync starts, 3: a request completes                                 |
  * | 1       | the ring's descriptor, or -1 for a system call                                              |
- * | 2       | the request: its user data, or the id of the thread. Unique among those that run in a ring |
- * | 3       | the file's inode, or -1 if the descriptor is none                                           |
- * | 4       | the file's offset                                                                           |
- * | 5       | length of a write: so many bytes follow. Or the result of what has ended                    |
- * | 6       | whether it begins only when the event before it has ended well (IOSQE_IO_LINK)              |
- * | 7       | whether it bypasses the page cache                                                          |
+ * | 2       | the request's user data, or the thread id. Unique among a ring's requests in flight         |
+ * | 3       | the file's inode, or -1 if the descriptor is invalid                                        |
+ * | 4       | the file offset                                                                             |
+ * | 5       | the length of a write, whose bytes follow the event; or the result of a completed request   |
+ * | 6       | whether the request starts only after the previous one succeeds (IOSQE_IO_LINK)             |
+ * | 7       | whether the request uses direct I/O                                                         |
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -30,7 +30,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* All sources have these functions. The library keeps one of each. */
+/* Every source file defines these functions. The linker keeps one copy of each. */
 #define SHARED __attribute__((weak, visibility("default")))
 
 enum record_event { RECORD_WRITE = 1, RECORD_SYNC, RECORD_END };
@@ -51,12 +51,12 @@ SHARED void walrus_record(enum record_event what, int ring, uint64_t request, in
   double event[8] = {what, ring, (double)request, is_file ? (double)file.st_ino : -1, (double)offset, (double)length,
                      is_linked, (flags & O_DIRECT) != 0};
   struct iovec parts[2] = {{event, sizeof event}, {(void *)bytes, what == RECORD_WRITE ? (size_t)length : 0}};
-  /* One call, so that events of several threads don't mix. */
+  /* Use a single call, so that events from different threads don't interleave. */
   if (writev(record, parts, 2) != (ssize_t)(parts[0].iov_len + parts[1].iov_len)) abort();
   errno = error;
 }
 
-/* Records what the next io_uring_submit tells the kernel. */
+/* Records the requests that the next io_uring_submit submits. */
 static inline struct io_uring *recorded(struct io_uring *ring) {
   struct io_uring_sq *queue = &ring->sq;
   int is_linked = 0;
@@ -82,7 +82,7 @@ static inline void recorded_seen(struct io_uring *ring, struct io_uring_cqe *don
 #define io_uring_submit_and_wait(ring, count) io_uring_submit_and_wait(recorded(ring), count)
 #define io_uring_cqe_seen recorded_seen
 
-/* The calls of the shim and of the runtime. */
+/* Intercepts the system calls of the shim and of the runtime. */
 
 static inline int64_t recorded_end(int64_t result) {
   walrus_record(RECORD_END, RECORD_CALL, (uint64_t)gettid(), -1, 0, result < 0 ? -errno : result, 0, NULL);
@@ -108,7 +108,7 @@ SHARED int fsync(int fd) {
   return (int)recorded_end(syscall(SYS_fsync, fd));
 }
 
-/* Like a file system without direct writes, if WALRUS_NO_DIRECT is set. */
+/* Simulates a file system without direct I/O if WALRUS_NO_DIRECT is set. */
 SHARED int open64(const char *path, int flags, ...) {
   va_list rest;
   va_start(rest, flags);

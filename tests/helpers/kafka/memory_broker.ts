@@ -1,5 +1,5 @@
 /**
- * A broker that keeps topics in memory, for one node: as much of it as Kafka's protocol needs.
+ * A single-node, in-memory broker. It implements only the calls that the Kafka protocol needs.
  *
  * @module
  */
@@ -28,7 +28,7 @@ import {
   UnknownTopicError,
 } from "../../../server/common/mod.ts";
 import { assignBatch, decodeBatchHeader } from "../../../server/records/mod.ts";
-import { ANSWERED, type LeadershipCheck } from "../../../server/replication/mod.ts";
+import { CONFIRMED, type LeadershipCheck } from "../../../server/replication/mod.ts";
 import { parsePartitionName, TOPIC_SETTINGS } from "../../../server/metadata/mod.ts";
 import type {
   DataWait,
@@ -39,7 +39,7 @@ import type {
   TimedOffset,
 } from "../../../server/partitions/mod.ts";
 
-/** Number of the only segment. */
+/** The leader epoch, which is the number of the only segment. */
 const EPOCH = 1;
 
 interface StoredBatch {
@@ -62,10 +62,10 @@ interface Topic {
   readonly partitions: Partition[];
 }
 
-/** See above. */
+/** Stores topics in memory. Tests of Kafka sessions use it in place of a cluster. */
 export class MemoryBroker implements Partial<Broker> {
   static {
-    // An API may use calls that aren't here, and must answer that it can't be served.
+    // An API may use calls that this class doesn't implement. They fail as unavailable, and the API must report that.
     Object.setPrototypeOf(this.prototype, unavailableBroker("this is not in memory"));
   }
 
@@ -84,9 +84,9 @@ export class MemoryBroker implements Partial<Broker> {
   readonly tables = unavailableBroker("there are no tables in memory").tables;
   readonly queues = unavailableBroker("there are no queues in memory").queues;
   readonly users = unavailableBroker("there are no users in memory").users;
-  /** Partitions with a batch that the client must send again, and when it has heard of that. */
+  /** Events about batches that the client must retry: the partition, and when the client was notified. */
   readonly postponed: string[] = [];
-  /** Appends resolve after this. */
+  /** Appends resolve only after this promise. */
   committing: Promise<void> = Promise.resolve();
 
   constructor(address = { host: "127.0.0.1", port: 1 }) {
@@ -138,7 +138,7 @@ export class MemoryBroker implements Partial<Broker> {
   }
 
   confirmLeadership(): LeadershipCheck {
-    return ANSWERED;
+    return CONFIRMED;
   }
 
   emptyFetchFrom(name: string, offset: number): FetchedMessages | null {

@@ -19,7 +19,7 @@ import type { Broker } from "../../../server/broker/mod.ts";
 import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
 import { KafkaSession } from "../../../server/protocols/kafka/kafka_session.ts";
 
-/** Sends requests to a session of its own, and reads the responses. */
+/** Sends requests to its own Kafka session, and reads the responses. */
 export class TestClient extends KafkaConnection {
   readonly session: KafkaSession;
   /** Resolves when the session has closed the connection. */
@@ -65,10 +65,10 @@ export class TestClient extends KafkaConnection {
       self: { nodeId: 1, addresses: [{ host: "127.0.0.1", port: 1 }] },
     });
     this.ended = this.session.run();
-    this.ended.catch(() => {}); // tests that don't look at it
+    this.ended.catch(() => {}); // not every test awaits it
   }
 
-  /** Sends bytes that may be anything. */
+  /** Sends raw bytes. */
   send(bytes: Uint8Array): Promise<void> {
     return this.#own.write(bytes);
   }

@@ -1,5 +1,5 @@
 /**
- * Metadata commands for tests. Each test names only the fields that matter to it.
+ * Builders of metadata commands. A test specifies only the fields that matter to it.
  *
  * @module
  */
@@ -18,7 +18,7 @@ export function registration(
   return { kind: "registerNode", id, ...epochs, ...address, ...fields };
 }
 
-/** Creates topic `t` with one partition on these nodes. The first one leads it. */
+/** Creates topic `t` with one partition on these nodes. The first node is the leader. */
 export function creation(
   replicas: readonly number[] = [1],
   { leader = replicas[0]!, ...fields }: Partial<CommandOf<"createTopic">> & { leader?: number } =
@@ -37,7 +37,7 @@ export function creation(
   };
 }
 
-/** Seals a segment of topic `t` at so many entries. By default its leader does, which never registered. */
+/** Seals a segment of topic `t` at the given length. By default the command comes from its unregistered leader. */
 export function sealing(
   segment: number,
   count: number,
@@ -67,7 +67,7 @@ export function sealing(
   };
 }
 
-/** Adds or drops a replica on `node`, as a repair does that has seen the present replicas. */
+/** Adds or drops a replica on `node`, like a repair that is based on the current replica set. */
 export function repairing(
   state: MetadataState,
   kind: "addReplica" | "dropReplica",
@@ -78,7 +78,7 @@ export function repairing(
   return { kind, partition, segment, node, expectedChanges };
 }
 
-/** Metadata after these commands, which must all be accepted. */
+/** Returns the metadata after these commands, which must all be accepted. */
 export function stateAfter(commands: readonly Command[]): MetadataState {
   const state = new MetadataState();
   for (const command of commands) assert.deepEqual(state.apply(command, []), { ok: true });

@@ -1,5 +1,5 @@
 /**
- * What tests of sessions have in common, whatever the protocol.
+ * Fixtures that the session tests of all protocols share.
  *
  * @module
  */
@@ -17,14 +17,14 @@ import {
 } from "../../../server/protocols/mod.ts";
 import { connectedEnds } from "../world/mod.ts";
 
-/** Budgets of one session's own. Those for reads and large responses are empty unless given. */
+/** Returns memory budgets for one session. Those for reads and large responses are empty by default. */
 export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {}): SessionBudgets {
   return {
     memory: new MemoryBudget(clock),
     reads: new BufferBudget(0),
     responses: new BufferBudget(0),
-    longMessages: new MemoryPool(1e8, clock),
-    longRequests: new MemoryPool(1e8, clock),
+    largeMessages: new MemoryPool(1e8, clock),
+    largeRequests: new MemoryPool(1e8, clock),
     partitionCount: () => 1,
     onOverBudget: () => {},
     turns: clock.turns,
@@ -33,12 +33,12 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
   };
 }
 
-/** Access to a broker, or as much of one as the test needs, for a client that needn't log in. */
+/** Returns access to a broker, which may be partial, for a client that needs no authentication. */
 export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}): Access {
   return {
     user: null,
     mustLogIn: false,
-    rights: [],
+    acls: [],
     may: () => true,
     must: () => {},
     keyScope: "",
@@ -54,12 +54,12 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
   };
 }
 
-/** A connection that is never read or written, for code that only reserves memory. */
+/** Returns a connection that is never read or written, for code that only reserves memory. */
 export function idleConnection(): ClientConnection {
   return new ClientConnection(connectedEnds()[0]);
 }
 
-/** A guard for a session without a listener. What it would log fails the test. */
+/** Returns a guard for a session without a listener. Any error that it would log fails the test. */
 export function testGuard(clock: Clock): ConnectionGuard {
   return new ConnectionGuard({
     clock,

@@ -1,6 +1,6 @@
 /**
- * A log store in memory, for tests of the driver. The test decides when appends become durable. A crash loses all
- * others.
+ * An in-memory log store for tests of the Raft driver. The test decides when appends become durable. A crash loses all
+ * other appends.
  *
  * @module
  */
@@ -23,7 +23,7 @@ interface Pending {
   readonly start: number;
 }
 
-/** The part of a log that the Raft driver uses. */
+/** The members of a log that the Raft driver uses. */
 type UsedLog = Pick<
   Log,
   | "name"
@@ -38,7 +38,7 @@ type UsedLog = Pick<
   | "trimHead"
 >;
 
-/** One log. After a crash, it has the records up to `durablePosition`. */
+/** An in-memory log. The records up to `durablePosition` survive a crash. */
 export class MemoryLog implements UsedLog {
   readonly damage = [];
   readonly certain = true;
@@ -77,13 +77,13 @@ export class MemoryLog implements UsedLog {
     }
   }
 
-  /** Loses everything that is not durable. Its appends never settle. */
+  /** Discards all pending appends. Their promises never settle. */
   crash(): void {
     this.records.length = this.durablePosition - this.startPosition;
     this.pending = [];
   }
 
-  /** Rejects and loses everything that is not durable, like a full disk. */
+  /** Rejects and discards all pending appends, as a full disk does. */
   rejectPending(error: Error): void {
     const pending = this.pending;
     this.records.length = this.durablePosition - this.startPosition;
@@ -112,7 +112,7 @@ export class MemoryLog implements UsedLog {
   }
 }
 
-/** The part of a store that the Raft driver uses. */
+/** Implements the subset of a log store that the Raft driver uses. */
 export class MemoryLogStore {
   logs = new Map<string, MemoryLog>();
   /** If true, nothing becomes durable before `syncAll`. */
@@ -129,7 +129,7 @@ export class MemoryLogStore {
   crash(): void {
     for (const log of this.logs.values()) log.crash();
   }
-  /** For the driver, which uses only these methods. */
+  /** Returns this object as a `LogStore` for the driver, which uses only these methods. */
   asLogStore(): LogStore {
     return fake<LogStore>(this);
   }

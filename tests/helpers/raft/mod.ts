@@ -1,6 +1,6 @@
 /**
- * Helpers for Raft's tests: groups of nodes in a simulated world, a log store in memory, a state machine, and scenarios
- * as text files.
+ * Helpers for Raft tests: simulated groups of nodes, an in-memory log store, a state machine, and a runner for scenario
+ * files.
  *
  * @module
  */
@@ -9,4 +9,4 @@ export { ListMachine } from "./list_machine.ts";
 export { MemoryLog, MemoryLogStore } from "./memory_log_store.ts";
 export { type Member, NodeGroup } from "./node_group.ts";
 export { Scenario } from "./scenario.ts";
-export { PoweredGroup, type PoweredMember } from "./powered_group.ts";
+export { DiskBackedGroup, type DiskBackedMember } from "./disk_backed_group.ts";

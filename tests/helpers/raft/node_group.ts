@@ -1,5 +1,5 @@
 /**
- * Raft nodes in one process, with a simulated clock and a network that can be cut. For tests of the driver.
+ * In-process Raft nodes with a simulated clock and a network that can be partitioned, for tests of the driver.
  *
  * @module
  */
@@ -18,7 +18,7 @@ export interface Member {
 }
 
 /** Stores warnings and errors, so that the test can check them. */
-class KeepingLogger implements Logger {
+class RecordingLogger implements Logger {
   constructor(readonly lines: string[]) {}
   enabled(): boolean {
     return true;
@@ -38,7 +38,7 @@ export class NodeGroup {
   readonly random: SeededRandom;
   readonly members = new Map<number, Member>();
   readonly logs: string[] = [];
-  /** Cut links as `from>to`. A single id cuts all links of that node. */
+  /** Blocked links, as `from>to`. A single id blocks all links of that node. */
   readonly cut = new Set<string>();
   messages = 0;
   /** One-way delay of each message. */
@@ -56,7 +56,7 @@ export class NodeGroup {
       store: store.asLogStore(),
       clock: this.clock,
       random: this.random,
-      logger: new KeepingLogger(this.logs),
+      logger: new RecordingLogger(this.logs),
       stateMachine: machine,
       send: (to, bytes) => this.#deliver(id, to, bytes),
       ...this.options,
@@ -115,7 +115,7 @@ export class NodeGroup {
     return this.clock.runUntil(isMet, { maxMs });
   }
 
-  /** Advances the time until the promise settles. */
+  /** Advances the clock until the promise settles. */
   run<T>(promise: Promise<T>): Promise<T> {
     return this.clock.settle(promise);
   }

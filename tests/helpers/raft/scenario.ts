@@ -2,29 +2,29 @@
  * Runs Raft scenarios from text files. A file contains commands (`> …`) with their transcripts, and comments (`# …`).
  * The transcript of a command with `>>` is not shown.
  *
- * Nothing happens by itself: messages wait until a command delivers them, and writes of a slow disk wait until a
- * command syncs them. Each step is checked against the invariants of the simulation's checker.
+ * Nothing happens automatically: messages stay pending until a command delivers them, and writes to a slow disk until a
+ * command syncs them. After each step the simulation's checker verifies the invariants.
  *
  * | command | what it does |
  * | ------- | ------------ |
  * | `limits NAME=N …` | changes limits for nodes that are created later |
  * | `group ID …` | creates the voters of a new group |
- * | `node ID …` | creates nodes that are in no group yet |
+ * | `node ID …` | creates nodes that belong to no group yet |
  * | `node ID voters=… term=N [vote=N] [committed=N] terms=T,T,…` | creates a node with a log of these terms |
  * | `tick ID [N]` · `campaign ID` | ticks a node · starts an election |
- * | `forget ID LEADER` | a node takes another one for dead |
+ * | `forget ID LEADER` | notifies a node that its leader is down |
  * | `propose ID TEXT …` · `read ID` | proposes commands · requests a read index |
  * | `change ID [learner=ID] [promote=ID] [remove=ID]` | changes the membership, on the leader |
  * | `transfer ID TO` | transfers leadership |
- * | `deliver [FROM TO \| to ID \| from ID] [type=T] [count=N] [last]` | delivers waiting messages in order |
- * | `drop …` · `double …` | loses messages · duplicates them; same arguments as `deliver` |
+ * | `deliver [FROM TO \| to ID \| from ID] [type=T] [count=N] [last]` | delivers pending messages in order |
+ * | `drop …` · `double …` | drops messages · duplicates them; same arguments as `deliver` |
  * | `append FROM TO term=N after=I/T terms=T,…` | adds a message from a leader that is not simulated |
  * | `settle` | delivers messages until none are left |
- * | `cut A B` · `cutoff A` · `heal` | cuts the link from A to B · cuts all links of A · ends all cuts |
- * | `slow ID` · `sync ID [N]` · `fast ID` | makes writes wait · finishes the oldest N · finishes all of them |
- * | `crash ID [kept=N]` · `restart ID` | crashes a node; the first N waiting writes survive · starts it again |
+ * | `cut A B` · `cutoff A` · `heal` | blocks the link from A to B · isolates A · restores all links |
+ * | `slow ID` · `sync ID [N]` · `fast ID` | delays writes · completes the oldest N · completes all of them |
+ * | `crash ID [kept=N]` · `restart ID` | crashes a node; the first N pending writes survive · restarts it |
  * | `compact ID` | takes a snapshot of the applied entries |
- * | `status [ID …]` · `log ID` · `waiting` | shows nodes · a log · waiting messages |
+ * | `status [ID …]` · `log ID` · `waiting` | prints nodes · a log · pending messages |
  *
  * @module
  */
@@ -47,18 +47,18 @@ import { formatConfiguration, formatEntry, formatMessage } from "../../sim/raft/
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-/** `settle` fails after this many messages, since it would probably never end. */
+/** `settle` fails after this many messages, because it is probably in a livelock. */
 const MAX_SETTLE_MESSAGES = 2000;
 
-/** Scenarios count ticks, so these limits don't depend on the defaults. */
+/** Fixed limits, so that the tick counts in scenarios don't depend on the defaults. */
 const SCENARIO_LIMITS: Partial<CoreLimits> = { electionTicks: 10, heartbeatTicks: 2 };
 
-/** Makes every timeout the shortest one, so that a scenario decides which node starts an election. */
+/** Always selects the shortest timeout, so that the scenario controls which node starts an election. */
 const noRandom: Random = { nextU32: () => 0, below: () => 0, uuid: () => "" };
 
 interface ScenarioNode extends Observed {
   slow: boolean;
-  /** For each waiting write: the messages to send when it is durable. */
+  /** For each pending write: the messages to send once it is durable. */
   held: { completion: Completion; messages: Message[] }[];
   applied: string[];
   lastRole: string;
@@ -74,7 +74,7 @@ export class Scenario {
   #lines: string[] = [];
   #requestId = 0;
 
-  /** Runs the commands, and returns the text with their current transcripts. */
+  /** Runs the commands, and returns the scenario's text with the actual transcripts. */
   run(text: string): string {
     const out: string[] = [];
     for (const line of text.split("\n")) {
@@ -387,7 +387,7 @@ function changeOf(options: ReadonlyMap<string, string>): MembershipChange {
   return { addLearners: ids("learner"), promote: ids("promote"), remove: ids("remove") };
 }
 
-/** Creates entries of these terms. Each one's command is its index and term. */
+/** Creates entries with these terms. The command of each entry is its index and term. */
 function commandsOf(firstIndex: number, terms: string): Entry[] {
   return terms.split(",").map(Number).map((term, i) => ({
     index: firstIndex + i,
@@ -411,7 +411,7 @@ function handMade(args: readonly string[], options: ReadonlyMap<string, string>)
   };
 }
 
-/** Creates a log with the group's configuration as first entry, followed by commands of the given terms. */
+/** Creates a log that starts with the group's configuration, followed by commands with the given terms. */
 function prepared(options: ReadonlyMap<string, string>): RestoredState {
   const number = (name: string, otherwise: number) => Number(options.get(name) ?? otherwise);
   const voters = options.get("voters")!.split(",").map(Number);

@@ -1,5 +1,5 @@
 /**
- * Batches for tests, as producers send them. For tests only.
+ * Builds record batches for tests, in the format that producers send.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import {
   ValueBatches,
 } from "../../../server/records/mod.ts";
 
-/** A batch of a test's producer. */
+/** Options of {@link producedBatch}. */
 export interface TestBatch {
   /** Default: one message `x`. */
   readonly values?: readonly string[];
@@ -28,14 +28,14 @@ export interface TestBatch {
   readonly epoch?: number;
   readonly sequence?: number;
   readonly isTransactional?: boolean;
-  /** Of all messages. Default: 0. */
+  /** Timestamp of all messages. Default: 0. */
   readonly timestampMs?: number;
 }
 
 /**
- * Makes a batch.
+ * Encodes a record batch.
  *
- * @param messages At least one, with ascending offsets. Gaps are allowed.
+ * @param messages At least one message. Offsets must ascend, and may have gaps.
  */
 export function encodeBatch(messages: readonly Message[], options: BatchOptions): Uint8Array {
   const writer = new BatchWriter();
@@ -43,7 +43,7 @@ export function encodeBatch(messages: readonly Message[], options: BatchOptions)
   return writer.finish(options);
 }
 
-/** Makes an uncompressed batch. */
+/** Encodes an uncompressed batch. */
 export function producedBatch(batch: TestBatch = {}): Uint8Array {
   const { values = ["x"], producerId = -1n, timestampMs = 0 } = batch;
   const { epoch: producerEpoch = 0, sequence: baseSequence = 0, isTransactional = false } = batch;
@@ -60,7 +60,7 @@ export function producedBatch(batch: TestBatch = {}): Uint8Array {
   return encodeBatch(messages, { leaderEpoch: -1, crc32c: crc32cByTables, producer });
 }
 
-/** Makes a batch of messages with keys, in any codec. A key or value of `null` is missing. */
+/** Encodes a batch of keyed messages with any codec. Keys and values may be `null`. */
 export function keyedBatch(
   rows: readonly { key: string | null; value: string | null; timestampMs?: number }[],
   { codec = "none", epoch = 0, isTransactional = false, producerId = -1n, sequence = 0 }:
@@ -84,13 +84,13 @@ export function keyedBatch(
   return batch;
 }
 
-/** What text clients send, as a leader stores it. */
+/** Encodes text protocol values as a leader stores them. */
 export function storedValues(values: readonly Uint8Array[], timestampMs = 0): RecordBatch {
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
   return batches.pack(values, timestampMs);
 }
 
-/** Adds them to other records. */
+/** Appends text protocol values to existing records. */
 export function addValues(
   records: RecordBatchBuilder,
   values: readonly Uint8Array[],
@@ -100,7 +100,7 @@ export function addValues(
   records.addPacked(bytes, 0, bytes.length, count);
 }
 
-/** A batch as a real client packed it. */
+/** A batch that was captured from a real client. */
 export interface RecordedBatch {
   readonly client: string;
   readonly codec: Codec;
@@ -123,13 +123,13 @@ export const RECORDED_MESSAGES: readonly Message[] = [
     offset: 2,
     timestampMs: 999,
     key: text("k3"),
-    // Long enough for several blocks of snappy and lz4.
+    // Large enough for several snappy and lz4 blocks.
     value: text("0123456789".repeat(7000)),
     headers: [],
   },
 ];
 
-/** Reads the batches that clients in other languages have packed, with each codec. */
+/** Reads the batches that were captured from clients in other languages, with each codec. */
 export async function recordedBatches(): Promise<RecordedBatch[]> {
   const lines = await Deno.readTextFile(
     new URL("../../../server/records/recorded_batches.txt", import.meta.url),

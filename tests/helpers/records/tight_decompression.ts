@@ -1,5 +1,5 @@
 /**
- * An `DecompressionBudget` with a tiny share, so that readers are cut between small batches.
+ * A tiny `DecompressionBudget`, which forces reads to yield even between small batches.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { DecompressionBudget } from "../../../server/records/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 
-/** Its share in one turn is `turnBytes`, and it has no reserve for small work. */
+/** Allows `turnBytes` per event loop turn, and has no reserve for small batches. */
 export class TightDecompression extends DecompressionBudget {
   readonly #turnBytes: number;
   #spentBytes = 0;

@@ -4,5 +4,5 @@
  * @module
  */
 
-export * from "./holder.ts";
+export * from "./follower.ts";
 export * from "./writer.ts";

@@ -1,5 +1,5 @@
 /**
- * The writer of a segment on a simulated disk, without a node around it.
+ * A standalone segment writer on a simulated disk.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import type { LogStore, RecordBatch } from "../../../storage/mod.ts";
 import { simulatedStore } from "../storage/mod.ts";
 import type { SimClock, SimDrive } from "../../sim/world/mod.ts";
 import {
-  ANSWERED,
   type AppendMeter,
+  CONFIRMED,
   type Leases,
   SegmentWriter,
 } from "../../../server/replication/leader/mod.ts";
@@ -20,19 +20,19 @@ import {
   NO_CONTROL,
 } from "../../../server/replication/segment/mod.ts";
 
-/** A writer, and what is around it. */
+/** A segment writer and its test hooks. */
 export interface TestWriter {
   clock: SimClock;
   drive: SimDrive;
   store: LogStore;
   writer: SegmentWriter;
-  /** Opens another writer for the same log, as after a restart of a node without others. */
+  /** Opens a new writer on the same log, as a single node does after a restart. */
   resume: () => Promise<SegmentWriter>;
-  /** Why the writer abandoned its segment. */
+  /** The reasons for which the writer abandoned its segment. */
   abandoned: string[];
-  /** Lengths of the appends for which the node's disk was reported full. */
-  refused: number[];
-  /** Decides whether too few nodes have room. */
+  /** Sizes of the appends that reported a full disk. */
+  rejectedLocally: number[];
+  /** Sets whether too few nodes have free space. */
   setFullEverywhere: (isFull: boolean) => void;
 }
 
@@ -47,7 +47,7 @@ export async function openWriter(
 ): Promise<TestWriter> {
   const { clock, drive, store } = await simulatedStore();
   const abandoned: string[] = [];
-  const refused: number[] = [];
+  const rejectedLocally: number[] = [];
   let isClusterDiskFull = false;
   const log = store.create("segment/t/1");
   const context = {
@@ -55,15 +55,15 @@ export async function openWriter(
     onReadable: () => {},
     store,
     leases: { isValid: true } as Leases,
-    leadershipChecks: { ask: () => ANSWERED },
+    leadershipChecks: { request: () => CONFIRMED },
     coarseClock: clock,
     meter: fake<AppendMeter>({ add: () => {} }),
-    room: {
+    diskSpace: {
       isFull: false,
       mayFit,
-      taken: () => {},
-      refused: (lengthBytes: number) => {
-        refused.push(lengthBytes);
+      committed: () => {},
+      rejectedLocally: (lengthBytes: number) => {
+        rejectedLocally.push(lengthBytes);
         return Promise.resolve();
       },
       rejectedByReplicas: () => {},
@@ -92,14 +92,16 @@ export async function openWriter(
     writer,
     resume: async () => open(await lastControlOf(log) ?? NO_CONTROL),
     abandoned,
-    refused,
+    rejectedLocally,
     setFullEverywhere: (isFull: boolean) => isClusterDiskFull = isFull,
   };
 }
 
-/** Calls the writer as `BatchAppender` does, for records of any kind. Resolves with the first offset. */
+/** Appends records of any kind, as `BatchAppender` does. Resolves with the base offset. */
 export async function appendTo(writer: SegmentWriter, records: RecordBatch): Promise<number> {
   for (let wait = writer.mustWait(); wait !== null; wait = writer.mustWait()) await wait;
   writer.mustHaveCapacityFor(records.bytes.length);
-  return await new Promise((resolve, reject) => writer.appendWhole({ resolve, reject }, records));
+  return await new Promise((resolve, reject) =>
+    writer.appendAtomically({ resolve, reject }, records)
+  );
 }

@@ -1,5 +1,5 @@
 /**
- * Calls to endpoints without a network. Bodies and errors are converted as between nodes.
+ * In-process RPCs without a network. Bodies and errors are serialized as they are between nodes.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import {
   type RpcCaller,
 } from "../../../server/rpc/mod.ts";
 
-/** Node 1, a member. */
+/** The caller of all RPCs: node 1, which is a member. */
 export const CALLER: Readonly<RpcCaller> = {
   nodeId: 1,
   incarnation: "",

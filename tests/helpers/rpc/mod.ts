@@ -1,5 +1,5 @@
 /**
- * Worlds and nodes for tests of calls between nodes: with simulated hosts, or with real sockets. Only for tests.
+ * Environments and nodes for RPC tests, on simulated hosts or real sockets.
  *
  * @module
  */

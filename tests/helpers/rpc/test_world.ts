@@ -1,5 +1,5 @@
 /**
- * Worlds for tests of calls between nodes: simulated hosts, and real sockets.
+ * Environments for RPC tests, on simulated hosts or real sockets.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { Peers } from "../../../server/rpc/peers.ts";
 import { ClaimKind, type NodeKeys } from "../../../server/rpc/proof.ts";
 import { type RpcHandler, RpcServer } from "../../../server/rpc/rpc_server.ts";
 
-/** The world of a test. */
+/** The clock and network of a test. */
 export interface TestWorld {
   name: string;
   clock: Clock;
@@ -33,13 +33,13 @@ export interface TestWorld {
   until(condition: () => boolean): Promise<void>;
 }
 
-/** A world with simulated time and network. */
+/** A test environment with a simulated clock and network. */
 export interface SimTestWorld extends TestWorld {
   simClock: SimClock;
   simNetwork: SimNetwork;
 }
 
-/** Makes a world in which time advances only within `settle` and `until`. */
+/** Creates an environment in which time advances only within `settle` and `until`. */
 export function makeSimWorld(seed = 1): SimTestWorld {
   const simClock = new SimClock();
   const random = new SeededRandom(seed);
@@ -57,21 +57,21 @@ export function makeSimWorld(seed = 1): SimTestWorld {
   };
 }
 
-/** On a busy machine, a connection may take longer than a node waits for it. */
-class PatientNetwork extends RealNetwork {
+/** Extends the connect timeout, which a busy host may otherwise exceed. */
+class LongTimeoutNetwork extends RealNetwork {
   override connect(address: Address): Promise<Connection> {
     return super.connect(address, { timeoutMs: 60_000 });
   }
 }
 
-/** Makes a world with this machine's clock and sockets. */
+/** Creates an environment with the real clock and real sockets. */
 export function makeRealWorld(): TestWorld {
   const clock = new RealClock();
   return {
     name: "RealNetwork",
     clock,
     random: new RealRandom(),
-    network: () => new PatientNetwork(),
+    network: () => new LongTimeoutNetwork(),
     host: () => "127.0.0.1",
     settle: (promise) => promise,
     until: async (condition) => {
@@ -80,10 +80,10 @@ export function makeRealWorld(): TestWorld {
   };
 }
 
-/** The cluster of the tests' nodes. */
+/** The cluster id of the test nodes. */
 export const TEST_CLUSTER = "11111111-2222-4333-8444-555555555555";
 
-/** The keys of a member of the cluster with this secret. */
+/** Returns the keys of a member that has this cluster secret. */
 export function keysOf(secret: string): NodeKeys {
   const key = new TextEncoder().encode(secret);
   const claim = { kind: ClaimKind.secret, endS: 0 };
@@ -93,36 +93,36 @@ export function keysOf(secret: string): NodeKeys {
   };
 }
 
-/** The keys of a node that knows nothing of the cluster. */
+/** The keys of a node without a cluster secret. */
 export const NO_KEYS: NodeKeys = {
   own: () => Promise.resolve({ kind: ClaimKind.nothing, endS: 0, key: null }),
   accepted: () => Promise.resolve([]),
 };
 
-/** The network part of a node: a server and its peers. */
+/** The RPC layer of a node: a server and its peer connections. */
 export interface TestNode {
   identity: NodeIdentity;
   server: RpcServer;
   peers: Peers;
   failures: unknown[];
-  /** The calls of the `LoginThrottleGuard`. */
+  /** Recorded calls to the `LoginThrottleGuard`. */
   loginThrottle: string[];
   close(): void;
 }
 
-/** How a node differs from the default. */
+/** Overrides for the defaults of a test node. */
 export interface TestNodeOptions {
   handler?: RpcHandler;
   admit?: Admit;
   clusterId?: string;
-  /** Default: the same for all nodes of a test. */
+  /** Default: keys that all nodes of a test share. */
   keys?: NodeKeys;
   port?: number;
   maxBodyBytes?: number;
   logger?: Logger;
 }
 
-/** Starts a node that echoes, unless it gets another handler. */
+/** Starts a node. By default its handler echoes each request. */
 export async function startNode(
   world: TestWorld,
   nodeId: number,

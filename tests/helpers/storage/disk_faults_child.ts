@@ -1,6 +1,6 @@
 /**
- * Run by `disk_faults_test.ts` under strace. Commits to the files f0, f1 … of a directory, one after another,
- * and prints the outcomes. Arguments: directory, backend, writes per commit, offset of the first write.
+ * The child process that `disk_faults_test.ts` runs under strace. It commits to the files f0, f1 … of a directory in
+ * order, and prints the outcomes. Arguments: directory, backend, writes per commit, offset of the first write.
  *
  * @module
  */
@@ -23,7 +23,7 @@ async function commitAll(): Promise<string[]> {
       length: DIRECT_BLOCK_BYTES,
       throughCache: writesPerCommit === "1",
     }));
-    // Short commits make no system calls that strace could fail. An empty write makes it a long one.
+    // Inline commits make no system call that strace could fail. An extra empty write forces a regular commit.
     if (writes.length === 1) writes.push({ ...writes[0]!, length: 0 });
     try {
       await disk.commit(writes, [file]);

@@ -1,5 +1,5 @@
 /**
- * Stores on simulated drives, for tests. One can be killed and opened again.
+ * Log stores on simulated drives. A test can kill and reopen them.
  *
  * @module
  */
@@ -18,14 +18,14 @@ import {
 } from "../../../storage/mod.ts";
 import { TINY_LIMITS } from "./tiny_limits.ts";
 
-/** An empty drive whose calls take no time. */
+/** Returns an empty drive with zero latency. */
 export function newDrive(
   { seed = 1, ...options }: Partial<SimDriveOptions> & { seed?: number } = {},
 ): SimDrive {
   return new SimDrive({ clock: new RealClock(), random: new SeededRandom(seed), ...options });
 }
 
-/** The disk with some methods replaced. */
+/** Returns `disk` with some methods replaced. */
 export function withMethods(disk: Disk, replaced: Partial<Disk>): Disk {
   return new Proxy(disk, {
     get(target, key) {
@@ -36,20 +36,20 @@ export function withMethods(disk: Disk, replaced: Partial<Disk>): Disk {
   });
 }
 
-/** The position of the message with that offset. */
+/** Returns the log position of the message at `offset`. */
 export async function positionOf(log: Log, offset: number): Promise<number> {
   const { firstOffset, firstPosition } = await log.readFromOffset(offset, { maxBytes: 0 });
   return firstPosition + offset - firstOffset;
 }
 
-/** The options of a test's store. */
+/** Options of a test's log store. */
 export interface TestStoreOptions extends LogStoreOptions {
   logger?: Logger;
-  /** Puts something between the store and its disk. */
+  /** Wraps the disk, to intercept the store's calls. */
   wrap?: (disk: Disk) => Disk;
 }
 
-/** Opens the drive's store, by default with small limits. Kills the process that had it open. */
+/** Opens the drive's log store, with small limits by default. Kills the process that had it open. */
 export function open(
   drive: SimDrive,
   { wrap = (disk) => disk, logger = silentLogger, ...options }: TestStoreOptions = {},
@@ -60,7 +60,7 @@ export function open(
   return openLogStore(world, { limits: TINY_LIMITS, ...options });
 }
 
-/** A store in a world of its own. */
+/** A log store with its own simulated environment. */
 export interface SimulatedStore {
   clock: SimClock;
   random: SeededRandom;
@@ -68,7 +68,7 @@ export interface SimulatedStore {
   store: LogStore;
 }
 
-/** A new store on its own drive, in simulated time. */
+/** Creates a log store on its own drive, in simulated time. */
 export async function simulatedStore(
   seed: number | string = 1,
   options: LogStoreOptions = {},
@@ -96,7 +96,7 @@ export function openWalrusOn(
   }, { bootId: "boot", ...options });
 }
 
-/** Consumes a topic to its end. */
+/** Consumes a topic to the end. */
 export async function drain(walrus: Walrus, topic: string): Promise<string[]> {
   const texts: string[] = [];
   for (;;) {
@@ -106,7 +106,7 @@ export async function drain(walrus: Walrus, topic: string): Promise<string[]> {
   }
 }
 
-/** Reads all records of a log. There are none if the log doesn't exist. */
+/** Reads all records of a log. Returns an empty array if the log doesn't exist. */
 export async function payloadsOf(log: Log | undefined): Promise<Uint8Array[]> {
   const payloads: Uint8Array[] = [];
   if (log === undefined) return payloads;
@@ -121,7 +121,7 @@ export async function payloadsOf(log: Log | undefined): Promise<Uint8Array[]> {
   return payloads;
 }
 
-/** Reads all records of a log as texts. */
+/** Reads all records of a log as strings. */
 export async function textsOf(log: Log | undefined): Promise<string[]> {
   return (await payloadsOf(log)).map((payload) => new TextDecoder().decode(payload));
 }

@@ -1,5 +1,5 @@
 /**
- * Limits for tests of stores.
+ * Storage limits for tests.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A client's connection for tests of a session. A test can also make it slow or broken.
+ * A fake client connection for session tests. A test can also stall or break it.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { FrameReader, FrameWriter } from "../../../client/wire/mod.ts";
 import { assert, type Connection, type DirectConnection } from "../../../world/mod.ts";
 
-/** Gives the session what the test sends, one read per `send`, and collects the responses. */
+/** Passes each `send` to the session as one read, and collects the responses. */
 export class FakeConnection implements Connection {
   readonly remote = "test:1";
   readonly #incoming: Uint8Array[] = [];
@@ -15,13 +15,13 @@ export class FakeConnection implements Connection {
   #isClosed = false;
   #isBroken = false;
   #isAtEnd = false;
-  /** The client reads nothing: writes never end. */
-  isDeaf = false;
+  /** If true, the client has stopped reading, so writes never complete. */
+  isReadPaused = false;
   #wakeWriter: (() => void) | null = null;
   #isWriting = false;
-  /** Whether it can do without promises. */
+  /** Whether the connection supports synchronous I/O. */
   isDirect = false;
-  /** So many bytes of a response are taken at once, without a promise. */
+  /** Number of response bytes that the connection accepts synchronously. */
   headroomBytes = Infinity;
   readonly #reader = new FrameReader();
   readonly responses: string[] = [];
@@ -40,13 +40,13 @@ export class FakeConnection implements Connection {
     this.send(writer.bytes.slice());
   }
 
-  /** Ends the client's stream. */
+  /** Half-closes the connection from the client's side. */
   endOfStream(): void {
     this.#isAtEnd = true;
     this.#wake?.();
   }
 
-  /** Whether the session has read everything. */
+  /** Whether the session has read all input. */
   get isRead(): boolean {
     return this.#incoming.length === 0;
   }
@@ -68,7 +68,7 @@ export class FakeConnection implements Connection {
     return count;
   }
 
-  /** It is as strict as a real one, and throws at once. */
+  /** Enforces the same preconditions as a real connection, and throws synchronously. */
   write(bytes: Uint8Array): Promise<void> {
     assert(!this.#isWriting, "one write at a time");
     return this.#write(bytes);
@@ -78,7 +78,7 @@ export class FakeConnection implements Connection {
     if (this.#isBroken) throw new Error("reset");
     if (this.#isClosed) throw new Error("closed");
     this.#isWriting = true;
-    while (this.isDeaf && !this.#isClosed) {
+    while (this.isReadPaused && !this.#isClosed) {
       await new Promise<void>((resolve) => this.#wakeWriter = resolve);
     }
     this.#isWriting = false;
@@ -100,9 +100,9 @@ export class FakeConnection implements Connection {
     };
   }
 
-  /** The client reads again. */
-  hear(): void {
-    this.isDeaf = false;
+  /** Lets the client resume reading. */
+  resumeReading(): void {
+    this.isReadPaused = false;
     this.#wakeWriter?.();
   }
 

@@ -6,4 +6,4 @@
 
 export * from "./fake_connection.ts";
 export * from "./session_options.ts";
-export * from "./still_clock.ts";
+export * from "./frozen_clock.ts";

@@ -1,5 +1,5 @@
 /**
- * Options of a client session in a test.
+ * Options of a text protocol session, for tests.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { testAccess, testBudgets, testGuard } from "../protocols/mod.ts";
 import type { ClientSession } from "../../../server/protocols/text/client_session.ts";
 import { PutParser } from "../../../server/protocols/text/put_parser.ts";
 
-/** Options with budgets of their own (`testBudgets`). */
+/** Returns session options with their own memory budgets (`testBudgets`). */
 export function sessionOptions(
   clock: Clock,
   { maxFrameBytes = 1000, broker = {}, ...budgets }: Partial<SessionBudgets> & {

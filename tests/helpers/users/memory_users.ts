@@ -1,5 +1,5 @@
 /**
- * Users and logins as on a node, with metadata that only this process has.
+ * User administration and authentication, backed by in-memory metadata.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import { type Change, MetadataState } from "../../../server/metadata/mod.ts";
 import { UserAdmin } from "../../../server/broker/mod.ts";
 import { AccessControl } from "../../../server/auth/mod.ts";
 
-/** The administration of users, and the logins that follow from it. */
+/** Returns a user administration and the authentication that is based on it. */
 export function memoryUsers(
   broker: () => Partial<Broker>,
-  /** The reply to each command is lost, so that it is sent twice. */
+  /** If true, the response to each command is lost, so that the command is sent twice. */
   { isReplyLost = false } = {},
 ): { users: UserAdmin; control: AccessControl } {
   const state = new MetadataState();
@@ -41,7 +41,7 @@ export function memoryUsers(
     areUsersKnown: () => true,
     mayHaveUsers: () => false,
     passwords: new Passwords(),
-    wrong: new LoginThrottle({ clock, logger: silentLogger, random: new RealRandom() }),
+    loginThrottle: new LoginThrottle({ clock, logger: silentLogger, random: new RealRandom() }),
     random,
   });
   return { users, control };

@@ -1,5 +1,5 @@
 /**
- * A client's side of SCRAM.
+ * The client side of SCRAM.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
 import type { ScramMechanism } from "../../../client/scram_keys.ts";
 
-/** One login of a client. */
+/** One SCRAM exchange. */
 export class ScramClient {
   readonly #hash: string;
   readonly #password: string;
@@ -30,12 +30,12 @@ export class ScramClient {
     this.#firstBare = `n=${user.replaceAll("=", "=3D").replaceAll(",", "=2C")},r=${nonce}`;
   }
 
-  /** The first message. */
+  /** Returns the client-first message. */
   first(): string {
     return `n,,${this.#firstBare}`;
   }
 
-  /** The final message. `repeatsNonce`: as librdkafka before 2.6.1 does it. */
+  /** Returns the client-final message. `repeatsNonce` duplicates the nonce, as librdkafka did before 2.6.1. */
   final(serverFirst: string, { repeatsNonce = false } = {}): string {
     const [, nonce, salt, iterations] = /^r=([^,]+),s=([^,]+),i=(\d+)$/.exec(serverFirst)!;
     assert.ok(nonce!.startsWith(this.#nonce) && nonce!.length > this.#nonce.length);
@@ -54,7 +54,7 @@ export class ScramClient {
     return `${withoutProof},p=${proof.toString("base64")}`;
   }
 
-  /** Checks that the server knows the keys. */
+  /** Verifies the server signature. */
   mustBeServer(serverFinal: string): void {
     assert.equal(serverFinal, `v=${this.#signature}`);
   }

@@ -1,12 +1,12 @@
 /**
- * A connection in memory, for tests of one side with the other.
+ * An in-memory connection, for tests that run both a client and a server.
  *
  * @module
  */
 
 import type { Connection } from "../../../world/network.ts";
 
-/** Returns the two ends of a connection: what is written to one is read from the other. */
+/** Returns the two ends of a connection. Bytes written to one end are read from the other. */
 export function connectedEnds(): [Connection, Connection] {
   const [there, back] = [new Stream(), new Stream()];
   return [endOf(there, back), endOf(back, there)];
@@ -24,7 +24,7 @@ function endOf(outgoing: Stream, incoming: Stream): Connection {
   };
 }
 
-/** The bytes on their way to one end. */
+/** Buffers the bytes in flight in one direction. */
 class Stream {
   readonly #parts: Uint8Array[] = [];
   #isEnded = false;

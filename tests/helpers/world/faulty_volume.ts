@@ -1,6 +1,5 @@
 /**
- * A real file system with the faults that disks have: ext4 on a loop device, whose blocks are in memory. It needs the
- * rights to mount.
+ * A real file system with injectable disk faults: ext4 on a memory-backed loop device. It requires permission to mount.
  *
  * @module
  */
@@ -11,27 +10,27 @@ import { openLibc } from "../../../world/real/libc.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-/** What memory the device may take besides its blocks. */
+/** Memory that the device may use in addition to its blocks. */
 const SPARE_KIB = 4096;
 /**
- * The memory's unit, and so the file system's. ⛔ The device reports success for a request of which it could write the first part
- * only. With smaller blocks, a request may begin in a page that has memory and end in one that gets none.
+ * The page size, which is also the file system's block size. ⛔ The device reports success for a request that it wrote
+ * only partially. With smaller blocks, a request could start in an allocated page and end in one that gets no memory.
  */
 const PAGE_BYTES = 4096;
-/** Larger than a few files' names, and smaller than any data file. */
+/** Size of the ext4 journal: enough for a few directory entries, and smaller than any data file. */
 const JOURNAL_MIB = 4;
-/** `EXT4_IOC_SHUTDOWN`, and its flag for "write nothing more, not even the journal". */
+/** `EXT4_IOC_SHUTDOWN`, and its flag that flushes neither data nor the journal. */
 const SHUTDOWN = 0x8004587d;
 const SHUTDOWN_NO_LOG_FLUSH = 2;
-/** How long a process that dies or starts another one may keep a file system busy, milliseconds. */
+/** Maximum time for which an exiting or forking process keeps a file system busy, in milliseconds. */
 const BUSY_MS_MAX = 5000;
-/** How long the kernel may take to release a device, milliseconds. */
+/** Timeout for the kernel to release a device, in milliseconds. */
 const RELEASE_MS_MAX = 60_000;
 const POLL_MS = 20;
 
-/** A mounted volume. */
+/** Owns a mounted volume, and injects faults into it. */
 export class FaultyVolume {
-  /** Its root. */
+  /** The mount point. */
   readonly path: string;
   readonly #folder: string;
   readonly #sizeKiB: number;
@@ -61,23 +60,23 @@ export class FaultyVolume {
       await remove();
       return result;
     } catch (error) {
-      await remove().catch(() => {}); // the first error says more
+      await remove().catch(() => {}); // the original error is more useful
       throw error;
     }
   }
 
-  /** Why there can be none on this machine; `null` if there can. */
+  /** Returns why this host can't create a volume, or `null` if it can. */
   static whyNot(): Promise<string | null> {
     return FaultyVolume.with({ sizeMiB: 8 }, () => Promise.resolve(null))
       .catch(() => "a loop device can't be mounted here");
   }
 
   /**
-   * From now on the device refuses writes to blocks that have no content yet. The file system has promised the room: so the
-   * page cache takes such a write, and its sync fails. A few pages may still find room.
+   * Makes the device fail writes to unallocated blocks. The file system still reports free space, so the page cache
+   * accepts such a write, and the sync fails. A few more pages may still succeed.
    */
   async refuseNewBlocks(): Promise<void> {
-    // It can't be less than what is used, which may grow meanwhile.
+    // The limit can't be below the current usage, which may grow concurrently.
     for (let isTooLow = true; isTooLow;) {
       const { blocks, bfree, bsize } = await statfs(this.#memory);
       const limited = this.#limitMemory((blocks - bfree) * bsize / KIB);
@@ -89,9 +88,9 @@ export class FaultyVolume {
     await this.#limitMemory(this.#sizeKiB + SPARE_KIB);
   }
 
-  /** Fills the file system, except for so many bytes. */
+  /** Fills the file system, leaving `leaveBytes` free. */
   async fill({ leaveBytes }: { leaveBytes: number }): Promise<void> {
-    // Others may take room meanwhile. Then there is less left.
+    // Other processes may allocate space concurrently, which leaves less to fill.
     for (let isTooMuch = true; isTooMuch;) {
       const { bavail, bsize } = await statfs(this.path);
       const bytes = Math.floor(bavail * bsize - leaveBytes);
@@ -106,16 +105,16 @@ export class FaultyVolume {
   }
 
   async freeCapacity(): Promise<void> {
-    await Deno.remove(this.#ballast).catch(() => {}); // there is none
+    await Deno.remove(this.#ballast).catch(() => {}); // it may not exist
   }
 
-  /** All writes wait from now on, and none fails. Returns what ends that. ⛔ Until then no process that writes can end. */
+  /** Blocks all writes without failing them. Returns a function that unblocks them. ⛔ Until then no writer can exit. */
   async hang(): Promise<() => Promise<unknown>> {
     await run("fsfreeze", "--freeze", this.path);
     return () => run("fsfreeze", "--unfreeze", this.path);
   }
 
-  /** The power fails: from now on nothing reaches the device, and all calls on the volume's files fail. */
+  /** Simulates a power failure: no more writes reach the device, and all calls on the volume's files fail. */
   cutPower(): void {
     const libc = openLibc({
       ioctl: { parameters: ["i32", "usize", "buffer"], result: "i32" },
@@ -130,13 +129,13 @@ export class FaultyVolume {
     if (result !== 0) throw new Error(`the power of ${this.path} can't be cut`);
   }
 
-  /** The machine starts again. End all processes that have files of the volume open before. */
+  /** Simulates a reboot. First stop all processes that have open files on the volume. */
   async restart(): Promise<void> {
     await this.#unmount();
     await this.#mount();
   }
 
-  /** The loop devices that can write to the volume's blocks, one on each line. */
+  /** Lists the loop devices that are attached to the volume's image, one per line. */
   loopDevices(): Promise<string> {
     return run("losetup", "--associated", this.#image);
   }
@@ -160,7 +159,7 @@ export class FaultyVolume {
     const journal = sizeKiB * KIB > 4 * JOURNAL_MIB * MIB ? ["-J", `size=${JOURNAL_MIB}`] : [];
     const layout = ["-b", `${PAGE_BYTES}`, "-m", "0", "-E", options, ...journal];
     await run("mkfs.ext4", "-q", "-F", ...layout, this.#image);
-    // All blocks get memory, and then those without a content lose it. So the file system's own blocks keep theirs.
+    // Allocate all blocks, and then deallocate the empty ones. The file system's metadata blocks stay allocated.
     await run("fallocate", "--length", `${sizeKiB}K`, this.#image);
     await this.#mount();
     await run("fstrim", this.path);
@@ -170,19 +169,19 @@ export class FaultyVolume {
     await Deno.mkdir(this.path);
     this.#device = await run("losetup", "--find", "--show", this.#image);
     await run("mount", this.#device, this.path);
-    // So a request has one page, and is written whole or not at all.
+    // Limit requests to one page, so that each one is atomic.
     const queue = `/sys/block/${this.#device.split("/").at(-1)}/queue/max_sectors_kb`;
     await Deno.writeTextFile(queue, `${PAGE_BYTES / KIB}`);
   }
 
   /**
-   * ⛔ Resolves only when the kernel has released the file system and its device. Otherwise a test sees corruption that no
-   * power cut causes:
+   * ⛔ Resolves only when the kernel has released the file system and its device. Otherwise a test sees corruption
+   * that no power failure causes:
    *
    * 1. Another test creates a mount namespace, which copies all mounts.
-   * 2. This volume is unmounted. Its file system lives on in that namespace, with dirty metadata blocks.
+   * 2. This volume is unmounted. Its file system stays mounted in that namespace, with dirty metadata blocks.
    * 3. The volume is mounted again, and the test writes to it.
-   * 4. The namespace ends. The old file system writes its blocks to the image, over newer extent trees.
+   * 4. The namespace is destroyed. The old file system writes its blocks to the image, over newer extent trees.
    */
   async #unmount(): Promise<void> {
     if (this.#device === "") return;
@@ -212,7 +211,7 @@ async function run(command: string, ...args: string[]): Promise<string> {
 /**
  * Unmounts a file system in all mount namespaces: Linux detaches the copies when the mount point is removed (rmdir(2)).
  *
- * Another test's worker may be starting a child process, which has copies of all open files until its exec. Meanwhile
+ * Another test's worker may be spawning a child process, which inherits all open files until it calls exec. Until then
  * the file system is busy.
  */
 async function unmount(path: string): Promise<void> {

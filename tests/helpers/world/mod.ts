@@ -1,5 +1,5 @@
 /**
- * Helpers for the tests of every part.
+ * Helpers that the tests of all components share.
  *
  * @module
  */

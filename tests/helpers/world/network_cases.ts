@@ -1,5 +1,5 @@
 /**
- * What every implementation of {@link Network} over this machine's TCP must do.
+ * Contract tests for every implementation of {@link Network} over real TCP.
  *
  * @module
  */
@@ -18,7 +18,7 @@ function hasCode(code: string, text: RegExp) {
     error instanceof NetworkError && error.code === code && text.test(error.message);
 }
 
-/** A client and the server's end of its connection. */
+/** Returns the client and server ends of a new connection. */
 async function pairOf(network: Network): Promise<[client: Connection, server: Connection]> {
   const listener = await network.listen(local);
   const [client, server] = await Promise.all([
@@ -34,8 +34,8 @@ function receive(connection: Connection, into: Uint8Array): Promise<number | nul
 }
 
 /**
- * Registers the tests. `open` makes a network and the function that closes it. `whyNot`: see {@link skippable}.
- * `isDirect`: its connections can do without promises.
+ * Registers the tests. `open` creates a network and a function that closes it. For `whyNot`, see {@link skippable}.
+ * `isDirect` specifies whether the connections support synchronous I/O.
  */
 export function testNetwork(
   name: string,
@@ -55,7 +55,7 @@ export function testNetwork(
       },
     });
 
-  test("carries bytes both ways and then the end", async (network) => {
+  test("transfers bytes in both directions, followed by EOF", async (network) => {
     const listener = await network.listen(local);
     const [client, server] = await Promise.all([
       network.connect(listener.address, soon),
@@ -78,7 +78,7 @@ export function testNetwork(
     listener.close();
   });
 
-  test("reports a port in use and an address that this machine doesn't have", async (network) => {
+  test("reports a port in use and a non-local address", async (network) => {
     const listener = await network.listen(local);
     await assert.rejects(
       network.listen(listener.address),
@@ -93,7 +93,7 @@ export function testNetwork(
     await assert.rejects(network.connect(listener.address, soon), hasCode("Refused", /refused/));
   });
 
-  test("ends pending accepts and reads on close", async (network) => {
+  test("cancels pending accepts and reads on close", async (network) => {
     const listener = await network.listen(local);
     const accepting = listener.accept();
     const client = await network.connect(listener.address, soon);
@@ -139,7 +139,7 @@ export function testNetwork(
     for (const one of [client, server!, listener]) one.close();
   });
 
-  test("reads what has arrived into a small buffer, and then the end", async (network) => {
+  test("reads buffered data into a small buffer, followed by EOF", async (network) => {
     const [client, server] = await pairOf(network);
     await client.write(new Uint8Array([1, 2, 3, 4, 5]));
     client.close();
@@ -153,7 +153,7 @@ export function testNetwork(
     server.close();
   });
 
-  test("still sends to a client that has ended its own direction", async (network) => {
+  test("still sends to a client that has half-closed the connection", async (network) => {
     const listener = await network.listen(local);
     const socket = connect({ ...listener.address, allowHalfOpen: true });
     const server = await listener.accept();
@@ -176,7 +176,7 @@ export function testNetwork(
     const socket = connect(listener.address);
     const server = await listener.accept();
     const reading = server!.read(new Uint8Array(1));
-    // A socket that doesn't know yet that it is connected closes without a reset.
+    // A socket that is still in the connecting state closes without a reset.
     while (socket.connecting) await new Promise((resolve) => setTimeout(resolve, 1));
     socket.resetAndDestroy();
     await assert.rejects(
@@ -188,7 +188,7 @@ export function testNetwork(
     listener.close();
   });
 
-  test("keeps a write waiting while the client reads nothing, until it is closed", async (network) => {
+  test("blocks a write while the client doesn't read, until the connection is closed", async (network) => {
     const [client, server] = await pairOf(network);
     const large = new Uint8Array(32 * 1024 * 1024);
     let isSettled = false;
@@ -202,7 +202,7 @@ export function testNetwork(
   });
 
   if (isDirect) {
-    test("receives and sends without promises", async (network) => {
+    test("receives and sends synchronously", async (network) => {
       const [client, server] = await pairOf(network);
       const into = new Uint8Array(4);
       const received = receive(server, into);
@@ -219,7 +219,7 @@ export function testNetwork(
       assert.equal(server.direct!.send(into), 0);
     });
 
-    test("sends several parts as far as there is room, and the rest with a promise", async (network) => {
+    test("sends chunks synchronously until the buffer is full, then asynchronously", async (network) => {
       const [client, server] = await pairOf(network);
       const long = new Uint8Array(8 * 1024 * 1024).map((_, i) => i % 251);
       const parts = [Uint8Array.of(1, 2), new Uint8Array(0), long.subarray(7), Uint8Array.of(3)];
@@ -234,7 +234,7 @@ export function testNetwork(
       client.close();
     });
 
-    test("takes a part without a promise if there is no room, and the rest with one", async (network) => {
+    test("writes partially if the buffer is full, and the remainder asynchronously", async (network) => {
       const [client, server] = await pairOf(network);
       const large = new Uint8Array(32 * 1024 * 1024).map((_, i) => i % 251);
       const sent = server.direct!.send(large);
@@ -253,7 +253,7 @@ export function testNetwork(
       client.close();
     });
 
-    test("ends a receive when the connection is closed or reset", async (network) => {
+    test("cancels a receive when the connection is closed or reset", async (network) => {
       const [client, server] = await pairOf(network);
       const closed = receive(client, new Uint8Array(1));
       client.close();
@@ -273,7 +273,7 @@ export function testNetwork(
     });
   }
 
-  test("lets others work while one client sends without a pause", async (network) => {
+  test("doesn't starve other tasks while one client sends continuously", async (network) => {
     const [client, server] = await pairOf(network);
     const [other, otherServer] = await pairOf(network);
     let isOver = false;

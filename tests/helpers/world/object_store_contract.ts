@@ -1,5 +1,5 @@
 /**
- * What every `ObjectStore` must do, as steps of a test.
+ * Contract tests for every `ObjectStore`, as test steps.
  *
  * @module
  */
@@ -15,29 +15,29 @@ import {
 
 export { crc32cByTables };
 
-/** How a store differs from the others. */
+/** The capabilities in which object stores differ. */
 export interface ContractOptions {
-  /** The length of a large object: more than two parts. */
+  /** Size of a large object. It must exceed two multipart parts. */
   largeBytes?: number;
-  /** Whether `head` must tell checksums. */
+  /** Whether `head` must return checksums. */
   hasChecksums?: boolean;
-  /** Whether it ignores `isCreateOnly` for objects in parts. */
+  /** Whether the store ignores `isCreateOnly` for multipart uploads. */
   replacesLarge?: boolean;
-  /** Whether to list more objects than fit into a page. That takes seconds. */
+  /** Whether to test a listing with several pages, which takes seconds. */
   hasManyObjects?: boolean;
 }
 
 const text = (value: string) => new TextEncoder().encode(value);
 
-/** Bytes in which a piece at the wrong place shows. */
+/** Returns a byte pattern that reveals a misplaced chunk. */
 export function patternOf(lengthBytes: number): Uint8Array {
   const words = new Uint32Array(Math.ceil(lengthBytes / 4));
   for (let at = 0; at < words.length; at++) words[at] = Math.imul(at + 1, 0x9e3779b1);
   return new Uint8Array(words.buffer, 0, lengthBytes);
 }
 
-/** Gives `bytes` in pieces, all in the same memory. */
-export async function* inPieces(
+/** Yields `bytes` in chunks that all reuse one buffer. */
+export async function* inChunks(
   bytes: Uint8Array,
   pieceBytes = 700_001,
 ): AsyncGenerator<Uint8Array> {
@@ -49,7 +49,7 @@ export async function* inPieces(
   }
 }
 
-/** Runs all steps on an empty store. */
+/** Runs all steps on an empty object store. */
 export async function checkObjectStore(
   t: Deno.TestContext,
   store: ObjectStore,
@@ -66,7 +66,7 @@ export async function checkObjectStore(
     assert.equal(crc32c, crc32cByTables(bytes, 0, bytes.length, 0));
   };
 
-  await t.step("reads what was written: all of it, a range, the end", async () => {
+  await t.step("reads a complete object, a range and a suffix", async () => {
     const name = "a/$offsets~1/x+y=z&%41";
     await store.put(name, text("0123456789"));
     assert.deepEqual(await read(name), ["0123456789", 10]);
@@ -81,7 +81,7 @@ export async function checkObjectStore(
     assert.deepEqual(await read("a/empty", { last: 4 }), ["", 0]);
   });
 
-  await t.step("refuses an object above the size limit, and an invalid name", async () => {
+  await t.step("rejects an object above the size limit, and an invalid name", async () => {
     await store.put("a/long", text("0123456789"));
     await assert.rejects(read("a/long", { bytesMax: 9 }), { kind: "invalid" });
     for (const name of ["a/../a/long", "/a", "a/\0", "a/.b"]) {
@@ -89,7 +89,7 @@ export async function checkObjectStore(
     }
   });
 
-  await t.step("tells length, checksum and time", async () => {
+  await t.step("returns the size, checksum and modification time", async () => {
     const beforeMs = await store.nowMs();
     await store.put("b/one", text("hello"));
     const { crc32c, modifiedMs, ...head } = (await store.head("b/one"))!;
@@ -103,7 +103,7 @@ export async function checkObjectStore(
     }
   });
 
-  await t.step("deletes many objects, also missing ones", async () => {
+  await t.step("deletes many objects, including missing ones", async () => {
     const doomed = ["many/a&b", "many/<c>", "many/d/'e'"];
     for (const name of [...doomed, "many/kept"]) await store.put(name, text("1"));
     await store.deleteMany([...doomed, "many/never"]);
@@ -113,7 +113,7 @@ export async function checkObjectStore(
     assert.deepEqual(await names("many/"), []);
   });
 
-  await t.step("says what is missing, and deletes", async () => {
+  await t.step("reports missing objects, and deletes an object", async () => {
     await store.put("c/d/one", text("1"));
     await store.delete("c/d/one");
     await store.delete("c/d/one");
@@ -127,24 +127,27 @@ export async function checkObjectStore(
     assert.deepEqual([await names("c/"), await store.folders("c/")], [[], []]);
   });
 
-  await t.step("lets one of several create an object, and replaces only if it may", async () => {
-    const writers = ["0", "1", "2", "3", "4"];
-    const results = await Promise.all(
-      writers.map((writer) =>
-        store.put("d/one", text(writer), { isCreateOnly: true })
-          .then(() => writer, (error) => error.kind)
-      ),
-    );
-    assert.deepEqual(results.filter((result) => result !== "exists"), [(await read("d/one"))[0]]);
-    await store.put("d/one", text("new"));
-    assert.deepEqual(await read("d/one"), ["new", 3]);
-  });
+  await t.step(
+    "lets only one concurrent create succeed, and overwrites only if allowed",
+    async () => {
+      const writers = ["0", "1", "2", "3", "4"];
+      const results = await Promise.all(
+        writers.map((writer) =>
+          store.put("d/one", text(writer), { isCreateOnly: true })
+            .then(() => writer, (error) => error.kind)
+        ),
+      );
+      assert.deepEqual(results.filter((result) => result !== "exists"), [(await read("d/one"))[0]]);
+      await store.put("d/one", text("new"));
+      assert.deepEqual(await read("d/one"), ["new", 3]);
+    },
+  );
 
-  await t.step("writes a large object from pieces, and copies it", async () => {
+  await t.step("writes a large object from chunks, and copies it", async () => {
     const bytes = patternOf(largeBytes);
-    await store.put("e/large", inPieces(bytes), { isCreateOnly: true });
+    await store.put("e/large", inChunks(bytes), { isCreateOnly: true });
     if (!has.replacesLarge) {
-      const other = inPieces(bytes.subarray(1));
+      const other = inChunks(bytes.subarray(1));
       await assert.rejects(store.put("e/large", other, { isCreateOnly: true }), { kind: "exists" });
     }
     checkChecksum((await store.head("e/large"))!.crc32c, bytes);
@@ -153,11 +156,11 @@ export async function checkObjectStore(
     assert.deepEqual((await store.get("e/again", { bytesMax: 2 ** 26 })).bytes, bytes);
   });
 
-  await t.step("makes no object of a body that fails", async () => {
+  await t.step("creates no object if the body stream fails", async () => {
     const failure = new RangeError("the disk has failed");
     for (const lengthBytes of [10, largeBytes]) {
       const body = async function* () {
-        yield* inPieces(patternOf(lengthBytes));
+        yield* inChunks(patternOf(lengthBytes));
         throw failure;
       };
       await assert.rejects(store.put("f/cut", body()), (error) => error === failure);
@@ -165,7 +168,7 @@ export async function checkObjectStore(
     assert.deepEqual(await names("f/"), []);
   });
 
-  await t.step("lists in the order of names, and folders", async () => {
+  await t.step("lists objects in name order, and lists prefixes", async () => {
     const all = ["g/a-1", "g/a/1", "g/a/b/1", "g/a0", "g/b/1", "g/c"];
     for (const name of all.toReversed()) await store.put(name, text(name));
     assert.deepEqual(await names("g/"), all);
@@ -177,7 +180,7 @@ export async function checkObjectStore(
   });
 
   if (has.hasManyObjects === false) return;
-  await t.step("lists in pages", async () => {
+  await t.step("paginates listings", async () => {
     const all = Array.from({ length: PAGE_OBJECTS_MAX + 8 }, (_, n) => `h/${n % 3}/${n}`).sort();
     for (let at = 0; at < all.length; at += 16) {
       await Promise.all(all.slice(at, at + 16).map((name) => store.put(name, text("x"))));

@@ -1,5 +1,5 @@
 /**
- * Real servers of S3's protocol, for tests. `tests/conformance/kafka/install.sh s3 versitygw` installs them.
+ * Runs real S3-compatible servers for tests. `tests/conformance/kafka/install.sh s3 versitygw` installs them.
  *
  * @module
  */
@@ -10,18 +10,18 @@ import { setTimeout as sleep } from "node:timers/promises";
 const CACHE = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walrus-checks`;
 const START_MS_MAX = 60_000;
 
-/** gofakes3 keeps objects in memory, and checks little. versitygw has files, and checks signatures and checksums. */
+/** gofakes3 runs in memory, and validates little. versitygw uses files, and verifies signatures and checksums. */
 export type S3ServerName = "gofakes3" | "versitygw";
 
 /** A server with the empty bucket `backups`. */
 export interface S3Server extends AsyncDisposable {
   /** `http://127.0.0.1:PORT` */
   endpoint: string;
-  /** The variables that let a process use it. */
+  /** Environment variables that point a process at this server. */
   environment: Record<string, string>;
 }
 
-/** Why a test with this server is skipped; `null`: it is there. */
+/** Returns the reason to skip a test that needs this server, or `null` if it is installed. */
 export function whyNoS3Server(name: S3ServerName = "gofakes3"): string | null {
   if (existsSync(`${CACHE}/s3/${name}`)) return null;
   if (name === "versitygw") return "versitygw is not installed";
@@ -29,7 +29,7 @@ export function whyNoS3Server(name: S3ServerName = "gofakes3"): string | null {
   return hasGo ? "tests/conformance/kafka/install.sh was not run" : "go is not installed";
 }
 
-/** The variables for a server at this address. Nothing of the user's own settings counts beside them. */
+/** Returns the environment variables for a server at `endpoint`. They override all of the user's AWS settings. */
 export function s3Environment(endpoint: string): Record<string, string> {
   return {
     AWS_ENDPOINT_URL_S3: endpoint,
@@ -40,7 +40,7 @@ export function s3Environment(endpoint: string): Record<string, string> {
   };
 }
 
-/** Starts a server, and waits until it answers. */
+/** Starts a server, and waits until it responds. */
 export async function startS3Server(name: S3ServerName = "gofakes3"): Promise<S3Server> {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const address = `127.0.0.1:${listener.addr.port}`;

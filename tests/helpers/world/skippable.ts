@@ -1,5 +1,5 @@
 /**
- * Tests that some machines can't run.
+ * Skips tests that the host can't run.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-/** The first part of a test's definition. `whyNot`: why it can't be run here, or `null`. CI looks for that in its name. */
+/** Returns a test's `name` and `ignore` options. `whyNot` is a skip reason or `null`. CI reads it from the name. */
 export function skippable(
   name: string,
   whyNot: string | null,
@@ -18,7 +18,7 @@ export function skippable(
   };
 }
 
-/** Returns the reason to skip a test that needs these programs: the first that is not on `PATH`. `null`: all are there. */
+/** Returns a skip reason that names the first of these programs that is not on `PATH`, or `null` if all are. */
 export function whyNotInstalled(...programs: readonly string[]): string | null {
   const folders = (Deno.env.get("PATH") ?? "").split(delimiter);
   const missing = programs.find((name) =>

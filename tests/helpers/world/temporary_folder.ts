@@ -1,10 +1,10 @@
 /**
- * Folders that last as long as a test.
+ * Temporary directories for tests.
  *
  * @module
  */
 
-/** Calls `work` with a new folder, and deletes the folder afterwards. */
+/** Calls `work` with a new temporary directory, and deletes it afterwards. */
 export async function inFolder<T>(work: (folder: string) => T | Promise<T>): Promise<T> {
   const folder = await Deno.makeTempDir({ prefix: "walrus-test-" });
   try {

@@ -1,28 +1,28 @@
 /**
- * Limits open-ended tests (random operations, simulated clusters, damaged bytes) by time instead of by count, since the
- * speed of test machines varies by a factor of eight.
+ * Limits open-ended tests (random operations, simulated clusters, corrupted input) by time instead of by count, because
+ * the speed of test hosts varies by a factor of eight.
  *
  * @module
  */
 
-/** How long a test may run. */
+/** The time budget of a test. */
 export interface TimeBudget {
-  /** The name of the cases in the printed line: "Raft groups". */
+  /** The name of the cases in the output, such as "Raft groups". */
   what: string;
-  /** This many cases always run, however long they take. */
+  /** Minimum number of cases to run, regardless of time. */
   atLeast: number;
-  /** Then more cases run until this time is over, multiplied by {@link testEffort}. */
+  /** Further cases run until this time, multiplied by {@link testEffort}, has elapsed. */
   seconds: number;
 }
 
-/** `WALRUS_TEST_EFFORT` multiplies the time of such tests. */
+/** Returns `WALRUS_TEST_EFFORT`, the multiplier for all time budgets. */
 export function testEffort(): number {
   const effort = Number(Deno.env.get("WALRUS_TEST_EFFORT") ?? 1);
   if (effort > 0) return effort;
   throw new Error("WALRUS_TEST_EFFORT must be a number above 0, like 1 or 10");
 }
 
-/** Yields from `cases` until the budget is used up, then prints their number. */
+/** Yields from `cases` until the budget is exhausted, and then prints the number of cases. */
 export function* withinTime<T>(cases: Iterable<T>, budget: TimeBudget): Generator<T> {
   const endMs = performance.now() + budget.seconds * testEffort() * 1000;
   let count = 0;
@@ -35,7 +35,7 @@ export function* withinTime<T>(cases: Iterable<T>, budget: TimeBudget): Generato
   console.log(`${count} ${budget.what} tried`);
 }
 
-/** `first`, `first + 1`, and so on without end. */
+/** Yields `first`, `first + 1`, and so on indefinitely. */
 export function* seedsFrom(first = 1): Generator<number> {
   for (let seed = first;; seed++) yield seed;
 }

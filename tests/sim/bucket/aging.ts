@@ -1,16 +1,16 @@
 /**
- * What the scenario `aging` adds to a cluster with a bucket: the background work of months, within seconds.
+ * The scenario `aging` runs months of background work on a cluster with a bucket in seconds.
  *
- * | work          | cause                                                                         | in            |
- * | ------------- | ----------------------------------------------------------------------------- | ------------- |
- * | moves         | three nodes have sealed segments, and one or two nodes are added              | all seeds     |
- * | folds         | the topic `offloaded` seals segments often, and keeps none on the disks       | all seeds     |
- * | cold logs     | checkpoints are frequent                                                      | all seeds     |
- * | power cuts    | of one node or all, within milliseconds of a step of a move or a fold         | all seeds     |
- * | reassignments | a topic gets another replication factor or other nodes, up to two times       | half of them  |
- * | releases      | the topic `kept` gets a local retention while its segments move               | a quarter     |
- * | erasure       | the topic `personal` is deleted. Then no file and no object may have a value  | a fifth       |
- * | repair        | a node counts as lost soon after its failover                                 | a fifth       |
+ * | work          | trigger                                                                       | seeds |
+ * | ------------- | ----------------------------------------------------------------------------- | ----- |
+ * | replica moves | three nodes have sealed segments, and one or two nodes are added              | all   |
+ * | folds         | the topic `offloaded` seals segments often, and retains none locally          | all   |
+ * | cold logs     | checkpoints are frequent                                                      | all   |
+ * | power losses  | on one node or all, within milliseconds of a step of a move or a fold         | all   |
+ * | reassignments | a topic gets a new replication factor or new replicas, up to two times        | 1/2   |
+ * | offloading    | local retention is enabled on the topic `kept` while its segments move        | 1/4   |
+ * | erasure       | the topic `personal` is deleted; no file or object may still contain its data | 1/5   |
+ * | repair        | a node is declared lost soon after its failover                               | 1/5   |
  *
  * @module
  */
@@ -27,16 +27,16 @@ import { ReplicaChanges } from "./replica_changes.ts";
 const KEPT = "kept";
 const OFFLOADED = "offloaded";
 const PERSONAL = "personal";
-/** Each value of the topic `personal` has this text. */
+/** Every value in the topic `personal` contains this string. */
 const MARK = "personal-data";
 const NO_LOCAL_COPIES = { "local.retention.bytes": "0" };
-/** The zone of each node, one letter each. The added nodes open a zone, or join one. */
+/** Zone layouts, with one letter per node. An added node starts a new zone or joins an existing one. */
 const ZONE_LAYOUTS: readonly string[] = ["", "abcab", "abcca", "aabcc", "abacb"];
-/** Sealed segments that each of these topics has before the faults. */
+/** Number of sealed segments in each of these topics before the faults start. */
 const FIRST_SEGMENTS = 4;
-/** `repairAfterMs`: just above the failover's time, or longer than any run. */
+/** Values for `repairAfterMs`: slightly longer than a failover, or longer than any run. */
 const REPAIR_AFTER_MS = { soon: 1100, never: 3_600_000 } as const;
-/** A power cut may follow these commands. Uploads of manifests and slices of copies are triggers, too. */
+/** Metadata commands that can trigger a power loss. Manifest uploads and replica copy chunks are also triggers. */
 const TRIGGERS: ReadonlySet<Command["kind"]> = new Set([
   "addReplica",
   "dropReplica",
@@ -45,21 +45,21 @@ const TRIGGERS: ReadonlySet<Command["kind"]> = new Set([
   "unfoldSegments",
   "reassignTopic",
 ]);
-/** How long a seed without any move waits for one after the faults, milliseconds. */
+/** Time to wait after the faults for a replica move if none has happened yet, in milliseconds. */
 const FIRST_MOVE_MS_MAX = 2500;
-/** The chance of a power cut after a trigger. */
+/** Probability that a trigger causes a power loss. */
 const CUT_CHANCE = 0.15;
-/** Maximum number of triggered power cuts. With more, the cluster would do little else than start. */
+/** Maximum number of triggered power losses. With more, the cluster would spend most of its time starting. */
 const CUTS_MAX = 2;
 
-/** Drives and checks that work in one simulation. Make it before the nodes start. */
+/** Drives and checks the background work of one simulation. Create it before the nodes start. */
 export class Aging {
   readonly #site: BackedUpSite;
   readonly #random: SeededRandom;
   readonly #replicaChanges: ReplicaChanges;
   readonly #erases: boolean;
   readonly #counts = { folds: 0, unfolds: 0, reassignments: 0, erasures: 0, triggeredCuts: 0 };
-  /** The steps of the operator, until they are done. */
+  /** Operator actions in progress. */
   readonly #operations: Promise<unknown>[] = [];
   #hasFaults = false;
 
@@ -77,13 +77,13 @@ export class Aging {
     history.onCommand = (command) => this.#onCommand(command);
   }
 
-  /** How often each kind of work was done. */
+  /** Counts for each kind of background work. */
   get counts(): Record<string, number> {
     const coldLogs = this.#site.machines.reduce((sum, each) => sum + each.coldLogsAtPowerCuts, 0);
     return { ...this.#counts, moves: this.#replicaChanges.moves, coldLogsAtPowerCuts: coldLogs };
   }
 
-  /** Gives the first nodes sealed segments, and starts the others. */
+  /** Creates sealed segments on the initial nodes, then starts the other nodes. */
   async prepare(): Promise<void> {
     const site = this.#site, random = this.#random;
     const fill = async (topic: string, settings: Record<string, string>) => {
@@ -99,12 +99,12 @@ export class Aging {
       this.#erases && fill(PERSONAL, random.pick([{}, NO_LOCAL_COPIES])),
     ]);
     await site.settle("the first segments are sealed", filled);
-    // Not `Site.start()`: with zones, not every node becomes a voter.
+    // `Site.start()` would wait for all nodes to become voters, which doesn't happen with zones.
     for (const machine of site.machines) machine.start();
     await site.until("the added nodes run", () => site.machines.every(({ node }) => node !== null));
   }
 
-  /** Starts its clients, the operator and the power cuts. Call it after the other faults have their hooks. */
+  /** Starts the clients, the operator and the power losses. Call it after the other faults install their hooks. */
   start(): void {
     const site = this.#site, random = this.#random, { bucket, clients, onMessage } = site;
     this.#hasFaults = true;
@@ -130,18 +130,18 @@ export class Aging {
     if (this.#erases) this.#later(() => this.#deletePersonal());
   }
 
-  /** Ends the power cuts. A seed that has had none gets one now. */
+  /** Stops the power losses. Injects one now if there has been none. */
   endFaults(): void {
     this.#hasFaults = false;
     const { machines } = this.#site;
     if (machines.every(({ powerCuts }) => powerCuts === 0)) this.#cutPower(machines);
   }
 
-  /** Checks the replicas and the erasure. Call it when all nodes run, and the clients have ended. */
+  /** Checks the replicas and erasure. Call it when all nodes are up and the clients have stopped. */
   async check(): Promise<void> {
     const site = this.#site, { history: { truth: { state } }, machines } = site;
     await site.settle("the operator is done", Promise.all(this.#operations));
-    // Faults may have kept all moves from starting. A reassignment or a release may have made them needless.
+    // Faults may have prevented all moves. A reassignment or offloading may have made them unnecessary.
     const untilMs = site.clock.nowMs() + FIRST_MOVE_MS_MAX;
     await site.until(
       "a segment moves",
@@ -191,13 +191,13 @@ export class Aging {
     }
   }
 
-  /** One batch fills a segment. */
+  /** Appends one batch that fills a segment. */
   #appendSegment(topic: string, random: SeededRandom): Promise<void> {
     const { clients, shape } = this.#site, writer = topic === PERSONAL ? MARK : topic;
     return clients.append(topic, Array(shape.maxSegmentEntries).fill({ writer }), random);
   }
 
-  /** Its message must stay hidden after its segment is folded. */
+  /** Aborts a transaction. Its message must still be filtered after its segment is folded. */
   async #abortTransaction(topic: string): Promise<void> {
     const { broker: { transactionCalls }, clients } = this.#site;
     const producer = await transactionCalls.init(topic, { timeoutMs: 10_000 });
@@ -206,12 +206,12 @@ export class Aging {
     await transactionCalls.end(producer, { isCommit: false });
   }
 
-  /** Repeats a call that has picked a node which isn't added yet. */
+  /** Retries a call, which fails if it picks a node that has not been added yet. */
   async #untilDone(call: () => Promise<void>): Promise<void> {
     while (!await call().then(() => true, () => false)) await sleep(this.#site.clock, 1);
   }
 
-  /** Runs a step of the operator at a random time of the faults. It may fail. */
+  /** Runs an operator action at a random time during the fault phase. The action may fail. */
   #later(step: () => Promise<unknown>): void {
     const { clock, shape, transcript } = this.#site;
     const due = sleep(clock, this.#random.between(0, 0.8 * shape.faultPhaseMs));

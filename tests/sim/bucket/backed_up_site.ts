@@ -1,6 +1,6 @@
 /**
- * The first cluster of a simulation, with its clients and their history. It notes each change of its bucket, so that it can
- * be restored as if it had burnt down at any time.
+ * The source cluster of a backup simulation, with its clients and their history. It records every change to its bucket,
+ * so that a test can restore the cluster as if it had been destroyed at any time.
  *
  * @module
  */
@@ -16,49 +16,49 @@ import { RestoreError } from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { BucketRequest, SimObject } from "../world/mod.ts";
-import { checkNothingLacks, checkRestored, checkTruth, type Seen } from "./checks.ts";
+import { checkAuthentic, checkComplete, checkRestored, type ObservedCluster } from "./checks.ts";
 import { Clients, type Topics } from "./clients.ts";
 import { BucketHistory } from "./history.ts";
-import { look } from "./look.ts";
+import { observeCluster } from "./observe.ts";
 import { RestoredSite } from "./restored_site.ts";
-import { BrokenPromiseError, Site, type SiteOptions } from "./site.ts";
+import { GuaranteeViolationError, Site, type SiteOptions } from "./site.ts";
 
-/** One change of the bucket. */
+/** One change to the bucket. */
 export interface BucketChange {
   readonly name: string;
-  /** `undefined`: it is deleted. */
+  /** The new object, or `undefined` for a deletion. */
   readonly object: SimObject | undefined;
-  /** Whether somebody else has deleted it. */
+  /** Whether the object was deleted externally. */
   readonly isVanished: boolean;
 }
 
 /** See {@link BackedUpSite.restore}. */
 export interface RestoreOptions {
-  /** The cluster is lost after so many changes of the bucket. Default: now. */
+  /** Number of bucket changes after which the cluster is lost. Default: all changes so far. */
   readonly changes?: number;
-  /** Chooses the time of `--at` from those of the moments that the bucket offers then. Default: the newest whole one. */
+  /** Selects the `--at` time from the available restore points. Default: the latest complete one. */
   readonly at?: ((timesMs: readonly number[]) => number) | undefined;
-  /** So long after now, in milliseconds. Default: 0. */
+  /** Delay before the restore, in milliseconds. Default: 0. */
   readonly laterMs?: number;
-  /** All that was acknowledged before this time must be back. Default: the time that the moment says. */
+  /** All data acknowledged before this time must be restored. Default: the time of the restore point. */
   readonly sinceMs?: number;
-  /** Default: 1. */
+  /** Number of nodes in the restored cluster. Default: 1. */
   readonly nodes?: number;
-  /** What else is done with the new cluster, if it is whole. */
-  readonly use?: (site: RestoredSite, seen: Seen) => Promise<void>;
+  /** Further steps to run on the restored cluster if the restore is complete. */
+  readonly use?: (site: RestoredSite, seen: ObservedCluster) => Promise<void>;
 }
 
-/** See above. */
+/** The source cluster. Owns the clients, their history, and the log of bucket changes. */
 export class BackedUpSite extends Site {
   readonly history: BucketHistory;
   readonly clients: Clients;
   readonly changes: BucketChange[] = [];
-  /** How many restores were compared, and how many of them could lack something. */
+  /** Number of restores that were verified, and number of partial ones among them. */
   readonly restores = { whole: 0, partial: 0 };
-  /** When the round of the last whole moment began, by the bucket's clock. */
+  /** Start time of the backup cycle of the last complete restore point, by the object store's clock. */
   newestStartMs = 0;
   readonly #onLine: SiteOptions["onLine"];
-  /** What each name has had. */
+  /** Past content by object name. */
   readonly #contents: Map<string, Uint8Array> = new Map();
   #folder = "";
 
@@ -75,12 +75,12 @@ export class BackedUpSite extends Site {
     this.bucket.onChange = (request) => this.#onChange(request);
   }
 
-  /** The folder of its backup. */
+  /** The backup's prefix in the bucket. */
   get folder(): string {
     return this.#folder;
   }
 
-  /** Starts the nodes except the late ones, and creates what the clients use. */
+  /** Starts the initial nodes, and creates the topics and the queue for the clients. */
   async begin(topics: Topics): Promise<void> {
     await this.start(this.shape.nodes - this.shape.lateNodes);
     this.#folder = this.broker.describeCluster(0).clusterId;
@@ -94,7 +94,7 @@ export class BackedUpSite extends Site {
     this.changes.push({ name, object: undefined, isVanished: true });
   }
 
-  /** Replaces or deletes an object. Unlike after {@link vanish}, restores must still be whole. */
+  /** Replaces or deletes an object. Restores must remain complete, unlike after {@link vanish}. */
   harm(name: string, object: SimObject | undefined): void {
     this.transcript.add("bucket", `${name} is ${object ? "replaced" : "deleted"}`);
     if (object === undefined) this.bucket.objects.delete(name);
@@ -102,13 +102,13 @@ export class BackedUpSite extends Site {
     this.changes.push({ name, object, isVanished: false });
   }
 
-  /** As `walrus cli new-backup-folder`. */
+  /** Equivalent to `walrus cli new-backup-folder`. */
   async moveBackup(): Promise<void> {
     const moved = this.insist(this.random, (broker) => broker.moveBackup());
     this.#folder = (await this.settle("the backup moves", moved)).folder;
   }
 
-  /** Waits until an object whose name has this text is written, and returns its name. Meanwhile a client writes keys. */
+  /** Writes keys until an object whose name contains the given string is uploaded. Returns the object's name. */
   async awaitObject(text: string): Promise<string> {
     let looked = this.changes.length, found: string | undefined;
     await this.#writeUntil(`an object with ${text} is written`, () => {
@@ -121,13 +121,16 @@ export class BackedUpSite extends Site {
     return found!;
   }
 
-  /** The same for a whole moment whose round begins after now. */
+  /** Writes keys until a backup cycle that starts after this call has written a complete restore point. */
   awaitRestorePoint(): Promise<void> {
     const sinceMs = this.bucket.nowMs;
-    return this.#writeUntil("a whole moment is written", () => this.newestStartMs > sinceMs);
+    return this.#writeUntil(
+      "a complete restore point is written",
+      () => this.newestStartMs > sinceMs,
+    );
   }
 
-  /** An idle cluster writes nothing to its bucket. */
+  /** Writes keys while it waits, because an idle cluster uploads nothing. */
   async #writeUntil(what: string, condition: () => boolean): Promise<void> {
     const random = this.random.fork(`keys ${this.changes.length}`);
     let isOver = false;
@@ -140,7 +143,7 @@ export class BackedUpSite extends Site {
     await this.until(what, condition).finally(() => isOver = true);
   }
 
-  /** Waits until the objects that have vanished are back, unless their segments are gone. */
+  /** Waits until each externally deleted object is uploaded again, or its segment is deleted. */
   awaitUploadedAgain(): Promise<void> {
     const { bucket, changes, history: { truth } } = this;
     const names = changes.filter(({ isVanished }) => isVanished).map(({ name }) => name);
@@ -152,23 +155,23 @@ export class BackedUpSite extends Site {
     );
   }
 
-  /** Reads this cluster itself: also what has left its disks must be there. */
+  /** Verifies the messages of the source cluster, including the offloaded ones. */
   async checkOwnMessages(): Promise<void> {
-    await this.awaitGivenUpCalls();
+    await this.awaitAbandonedCalls();
     const { clock, history } = this, startMs = clock.nowMs();
-    const { partitions } = await look(this, history, { isQueueAsked: false });
+    const { partitions } = await observeCluster(this, history, { readsQueue: false });
     const round = { startMs, endMs: clock.nowMs(), writtenMs: clock.nowMs(), isWhole: true };
     for (const { text } of history.lost()) this.fail(`"${text}" was acknowledged, and is lost`);
     for (const [name, seen] of partitions) {
-      // What is behind an open transaction can't be read yet.
-      const lacking = seen.stable < seen.next ? [] : checkNothingLacks(history, name, seen, round);
-      for (const problem of [...checkTruth(history, name, seen, round), ...lacking]) {
+      // Messages above the last stable offset are not readable yet.
+      const lacking = seen.stable < seen.next ? [] : checkComplete(history, name, seen, round);
+      for (const problem of [...checkAuthentic(history, name, seen, round), ...lacking]) {
         this.fail(problem);
       }
     }
   }
 
-  /** Restores a cluster in another world, and compares it with the history. Returns false if there is no moment. */
+  /** Restores the cluster in a new `World` and checks it against the history. Returns false without a restore point. */
   async restore(options: RestoreOptions = {}): Promise<boolean> {
     const { changes = this.changes.length, laterMs = 0, nodes = 1 } = options;
     const objects = new Map<string, SimObject>(), vanished = new Set<string>();
@@ -190,7 +193,7 @@ export class BackedUpSite extends Site {
     } catch (error) {
       if (!(error instanceof RestoreError)) throw error;
       site.fail(error.message);
-      throw new BrokenPromiseError(error.message);
+      throw new GuaranteeViolationError(error.message);
     } finally {
       site.end();
       this.transcript.add("restore", `after ${changes} changes: ${site.transcript.digest}`);
@@ -211,7 +214,9 @@ export class BackedUpSite extends Site {
     const plan = await site.plan(atMs), { restorePoint } = plan;
     const wanted = offered.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity))!;
     if (restorePoint.timeMs !== wanted.timeMs) {
-      site.fail(`--at ${atMs} takes the moment of ${restorePoint.timeMs}, not of ${wanted.timeMs}`);
+      site.fail(
+        `--at ${atMs} selects the restore point of ${restorePoint.timeMs}, not of ${wanted.timeMs}`,
+      );
     }
     site.transcript.add("restore", wanted.name);
     const holes = await site.restore(plan);
@@ -219,8 +224,8 @@ export class BackedUpSite extends Site {
     if (holes > 0 && !mayHaveHoles) site.fail(`${wanted.name} has ${holes} holes`);
     const isWhole = !restorePoint.partitions.some(({ isUnresponsive }) => isUnresponsive) &&
       !mayHaveHoles;
-    const seen = await look(site, this.history, { mayHaveHoles });
-    // The bucket's clock tells the beginning of its present step.
+    const seen = await observeCluster(site, this.history, { mayHaveHoles });
+    // The object store rounds its timestamps down.
     const { dateStepMs } = this.bucket, { modifiedMs } = site.bucket.objects.get(wanted.name)!;
     const timeOf = (ms: number, plusMs: number) =>
       Math.max(sinceMs, this.#simulatedMs(ms) + plusMs);

@@ -1,117 +1,126 @@
 /**
- * What must hold for a restored cluster (spec/DESIGN.md, "The bucket"). Pure.
+ * The invariants of a restored cluster (docs/internals/backup.md), as pure functions.
  *
  * @module
  */
 
 import { BILLING, BRIEF, JOBS, ORDERS, OUTPUTS, TABLE } from "./clients.ts";
-import type { Asked, BucketHistory, Sent } from "./history.ts";
+import type { BucketHistory, Sent, TimedRequest } from "./history.ts";
 
 /** A message that was read. */
-export interface SeenMessage {
+export interface ObservedMessage {
   readonly text: string;
-  /** The one that was sent with its number. */
+  /** The produced message with the same number. */
   readonly sent: Sent | undefined;
 }
 
-/** What clients find in a partition. */
-export interface SeenPartition {
+/** The state of a partition as clients observe it. */
+export interface ObservedPartition {
   readonly topicEpoch: number;
   readonly leaderEpoch: number;
   readonly first: number;
   readonly stable: number;
   readonly next: number;
-  /** The committed messages that can be read, by offset, in order. */
-  readonly messages: ReadonlyMap<number, SeenMessage>;
+  /** The readable committed messages, in offset order. */
+  readonly messages: ReadonlyMap<number, ObservedMessage>;
 }
 
-/** What clients find in a cluster. */
-export interface Seen {
+/** The state of a cluster as clients observe it. */
+export interface ObservedCluster {
   readonly catalog: string;
-  readonly partitions: ReadonlyMap<string, SeenPartition>;
-  /** By group. */
+  readonly partitions: ReadonlyMap<string, ObservedPartition>;
+  /** Committed offsets by group. */
   readonly positions: ReadonlyMap<string, number>;
-  /** That of `GET` in the orders. */
+  /** The shared cursor of the topic `orders`. */
   readonly cursor: number;
-  /** The orders that the queue gives out, and how many are delayed. `null`: it wasn't asked. */
+  /** The orders that the queue delivers, and the number of delayed ones. `null` if the queue was not read. */
   readonly queue: { readonly free: readonly number[]; readonly delayed: number } | null;
 }
 
-/** The round of a moment, in the simulation's time. */
-export interface Round {
-  /** What was acknowledged before is back. */
+/** The backup cycle that wrote a restore point, in simulated time. */
+export interface BackupCycle {
+  /** Data that was acknowledged before this time must be restored. */
   readonly startMs: number;
-  /** What was sent after it is not. */
+  /** Data that was sent after this time must not be restored. */
   readonly endMs: number;
-  /** What was deleted until then may be left out. */
+  /** Data that was deleted by this time may be omitted. */
   readonly writtenMs: number;
-  /** False: a partition was silent, or objects have vanished. Then anything may be missing. */
+  /** False if a partition was unresponsive or objects were deleted externally. Any data may be missing then. */
   readonly isWhole: boolean;
 }
 
-/** Returns the broken promises. */
-export function checkRestored(history: BucketHistory, seen: Seen, round: Round): string[] {
+/** Returns the violated guarantees. */
+export function checkRestored(
+  history: BucketHistory,
+  seen: ObservedCluster,
+  round: BackupCycle,
+): string[] {
   const partitions = [...seen.partitions];
   const always = [
     ...checkCatalog(history, seen, round),
     ...partitions.flatMap((
       [name, each],
-    ) => [...checkTruth(history, name, each, round), ...checkEpoch(history, name, each)]),
+    ) => [...checkAuthentic(history, name, each, round), ...checkEpoch(history, name, each)]),
     ...checkEnds(seen),
   ];
   if (!round.isWhole || always.length > 0 || !seen.partitions.has(ORDERS)) return always;
   return [
-    ...partitions.flatMap(([name, each]) => [...checkNothingLacks(history, name, each, round)]),
+    ...partitions.flatMap(([name, each]) => [...checkComplete(history, name, each, round)]),
     ...checkPositions(history, seen, round),
     ...checkOutputs(seen),
     ...checkQueue(history, seen, round),
   ];
 }
 
-/** Metadata as it was at any time of the round. */
-function catalogsDuring({ catalogs }: BucketHistory, { endMs, startMs }: Round) {
+/** Returns every version of the metadata that existed during the backup cycle. */
+function catalogsDuring({ catalogs }: BucketHistory, { endMs, startMs }: BackupCycle) {
   return catalogs.filter(({ sinceMs }, at) =>
     sinceMs <= endMs && (catalogs[at + 1]?.sinceMs ?? Infinity) >= startMs
   );
 }
 
-function* checkCatalog(history: BucketHistory, { catalog }: Seen, round: Round): Iterable<string> {
+function* checkCatalog(
+  history: BucketHistory,
+  { catalog }: ObservedCluster,
+  round: BackupCycle,
+): Iterable<string> {
   const texts = new Set(catalogsDuring(history, round).map(({ text }) => text));
   if (!texts.has(catalog)) yield `metadata is ${catalog}, and was ${[...texts].join(" or ")}`;
 }
 
-/** Each message is one that was committed at its offset, and none is from after the round. */
-export function* checkTruth(
+/** Checks that each message was committed at its offset, and was not sent after the backup cycle. */
+export function* checkAuthentic(
   history: BucketHistory,
   name: string,
-  { topicEpoch, messages }: SeenPartition,
-  { endMs }: Round,
+  { topicEpoch, messages }: ObservedPartition,
+  { endMs }: BackupCycle,
 ): Iterable<string> {
   const log = history.logOf(name, topicEpoch);
   for (const [offset, { text }] of messages) {
     const sent = log.get(offset), what = `${name} has "${text}" at ${offset}`;
     if (sent?.text !== text) yield `${what}, where "${sent?.text}" was committed`;
-    else if (sent.sentMs > endMs) yield `${what}, which was sent after the moment`;
+    else if (sent.sentMs > endMs) yield `${what}, which was sent after the restore point`;
     else if ((sent.transaction?.sentMs ?? 0) > endMs) yield `${what}, which wasn't committed`;
   }
 }
 
-/** Clients take a smaller leader epoch than they know for that of an old leader. */
+/** Checks that leader epochs don't decrease, because clients treat a lower epoch as a stale leader. */
 function* checkEpoch(
   history: BucketHistory,
   name: string,
-  { topicEpoch, leaderEpoch }: SeenPartition,
+  { topicEpoch, leaderEpoch }: ObservedPartition,
 ): Iterable<string> {
-  const last = history.truth.livesOf(name).find(({ born }) => born === topicEpoch)?.segments.at(
-    -1,
-  );
+  const last = history.truth.livesOf(name).find(({ firstSegment }) => firstSegment === topicEpoch)
+    ?.segments.at(
+      -1,
+    );
   if (leaderEpoch <= (last?.number ?? 0)) {
     yield `${name} goes on with the epoch ${leaderEpoch}, and clients know ${last!.number}`;
   }
 }
 
-/** Nothing is open, and no cursor is behind the end. */
-function* checkEnds({ cursor, partitions, positions }: Seen): Iterable<string> {
+/** Checks that no transaction is open, and that no committed offset or cursor exceeds the high watermark. */
+function* checkEnds({ cursor, partitions, positions }: ObservedCluster): Iterable<string> {
   for (const [name, { next, stable }] of partitions) {
     if (stable < next) yield `a transaction is open in ${name} from ${stable} on`;
   }
@@ -122,12 +131,12 @@ function* checkEnds({ cursor, partitions, positions }: Seen): Iterable<string> {
   }
 }
 
-/** A partition lacks only what was trimmed or replaced, and what came after the round began. */
-export function* checkNothingLacks(
+/** Checks that a partition lacks only messages that were deleted, compacted, or produced after the cycle started. */
+export function* checkComplete(
   history: BucketHistory,
   name: string,
-  { topicEpoch, first, messages, next }: SeenPartition,
-  round: Round,
+  { topicEpoch, first, messages, next }: ObservedPartition,
+  round: BackupCycle,
 ): Iterable<string> {
   const firstsIn = (catalogs: typeof history.catalogs) =>
     catalogs.map(({ firstOffsets }) => firstOffsets.get(`${name}~${topicEpoch}`));
@@ -151,7 +160,7 @@ export function* checkNothingLacks(
   if (found !== wanted) yield `the table up to ${next} is [${found}], not [${wanted}]`;
 }
 
-/** The number of each key's newest message. */
+/** Returns the number of the latest message for each key. */
 function tableOf(messages: readonly Sent[]): string {
   const newest = new Map(messages.map((message) => [message.key, message]));
   return [...newest].flatMap(([key, { isTombstone, number }]) =>
@@ -159,13 +168,13 @@ function tableOf(messages: readonly Sent[]): string {
   ).sort().join();
 }
 
-/** Each position is the last one that was acknowledged before the round, or one that was under way. */
+/** Checks that each committed offset is the last one acknowledged before the cycle, or one that was in flight. */
 function* checkPositions(
   { moves }: BucketHistory,
-  { cursor, positions }: Seen,
-  { endMs, startMs }: Round,
+  { cursor, positions }: ObservedCluster,
+  { endMs, startMs }: BackupCycle,
 ): Iterable<string> {
-  const isDone = ({ doneMs }: Asked) => doneMs < startMs;
+  const isDone = ({ doneMs }: TimedRequest) => doneMs < startMs;
   const askedBy = (group: string) =>
     moves.get(group)?.filter(({ sentMs }) => sentMs <= endMs) ?? [];
   for (const [group, offset] of positions) {
@@ -178,8 +187,8 @@ function* checkPositions(
   if (cursor < least || cursor > most) yield `GET is at ${cursor}, not at ${least} to ${most}`;
 }
 
-/** What a group has passed has its output: once for jobs, at least once for the others. */
-export function* checkOutputs({ partitions, positions }: Seen): Iterable<string> {
+/** Checks that each consumed message has its output: exactly once for copy jobs, at least once for other groups. */
+export function* checkOutputs({ partitions, positions }: ObservedCluster): Iterable<string> {
   const passedBy = (group: string, source: string) =>
     [...partitions.get(source)?.messages.keys() ?? []].filter((at) => at < positions.get(group)!);
   for (const { name, outputs, source } of JOBS) {
@@ -194,9 +203,9 @@ export function* checkOutputs({ partitions, positions }: Seen): Iterable<string>
   if (unbilled.length > 0) yield `${BILLING} has passed the orders ${unbilled} without an invoice`;
 }
 
-/** Two looks at a cluster without clients, or at its restore. Only retention and compaction may have gone on. */
-export function* checkSame(before: Seen, after: Seen): Iterable<string> {
-  const textsOf = ({ catalog, cursor, partitions, positions }: Seen) => [
+/** Compares two views of an idle cluster or its restore. Only retention and compaction may cause differences. */
+export function* checkSame(before: ObservedCluster, after: ObservedCluster): Iterable<string> {
+  const textsOf = ({ catalog, cursor, partitions, positions }: ObservedCluster) => [
     `${catalog} ${cursor} ${[...positions]}`,
     ...[...partitions].filter(([name]) => name !== BRIEF).map(([name, { messages }]) => {
       if (name === TABLE) return tableOf([...messages.values()].map(({ sent }) => sent!));
@@ -209,16 +218,16 @@ export function* checkSame(before: Seen, after: Seen): Iterable<string> {
   }
 }
 
-function inputsOf(writer: string, partition: SeenPartition | undefined): number[] {
+function inputsOf(writer: string, partition: ObservedPartition | undefined): number[] {
   return [...partition?.messages.values() ?? []]
     .flatMap(({ sent }) => sent?.writer === writer ? [sent.input!] : []);
 }
 
-/** Each order is free, delayed, or finished with its result. */
+/** Checks that each order is available, delayed, or acknowledged and has a result. */
 function* checkQueue(
   { finishedMs }: BucketHistory,
-  { partitions, queue }: Seen,
-  { startMs }: Round,
+  { partitions, queue }: ObservedCluster,
+  { startMs }: BackupCycle,
 ): Iterable<string> {
   if (queue === null) return;
   const results = inputsOf("worker", partitions.get(OUTPUTS));

@@ -1,13 +1,13 @@
 /**
- * The clients of a cluster with a bucket. They call the brokers of any nodes, and note in a history what they are told.
+ * The clients of a cluster with a bucket. They call the brokers of random nodes, and record the results in a history.
  *
- * | topic | has | for |
- * | ----- | --- | --- |
- * | `orders` | batches of an idempotent producer, some of them delayed; local retention | a group, a queue, `GET`, a job, a reader |
- * | `copies` | what job `a` copies from `orders` in transactions; a retention of a day | job `b` |
- * | `copies/1` | what both jobs copy, and what the group and the queue's workers make of each order | |
+ * | topic | content | consumers |
+ * | ----- | ------- | --------- |
+ * | `orders` | idempotent batches, some delayed; local retention | a group, a queue, `GET`, job `a`, a plain consumer |
+ * | `copies` | transactional copies of `orders` by job `a`; retention of one day | job `b` |
+ * | `copies/1` | the output of both jobs, of the group, and of the queue's workers | |
  * | `table` | few keys, with tombstones; compaction and local retention | |
- * | `brief` | a retention of few messages; it is deleted and created again | |
+ * | `brief` | retention of a few messages; deleted and recreated repeatedly | |
  *
  * @module
  */
@@ -28,13 +28,13 @@ import { type BucketHistory, type Content, type Sent, textOf } from "./history.t
 import type { Site } from "./site.ts";
 import { committedOffset } from "../committed_offset.ts";
 
-/** See above. */
+/** The names of the partitions in the table above, and of the queue. */
 export const ORDERS = "orders";
 export const OUTPUTS = "copies/1";
 export const TABLE = "table";
 export const BRIEF = "brief";
 export const QUEUE = { queue: "work", topic: ORDERS, partition: 0 } as const;
-/** Jobs that copy exactly once. Each is a transactional id and a group. */
+/** Exactly-once copy jobs. Each name is both a transactional id and a group id. */
 export const JOBS = [
   { name: "a", source: ORDERS, outputs: ["copies", OUTPUTS] },
   { name: "b", source: "copies", outputs: [OUTPUTS] },
@@ -42,9 +42,9 @@ export const JOBS = [
 /** The group that commits without transactions. */
 export const BILLING = "billing";
 export const DAY_MS = 86_400_000;
-/** Delayed orders are due after this time. */
+/** Delivery delay of delayed orders, in milliseconds. */
 export const DELAY_MS: number = 30 * DAY_MS;
-/** Of the producer of orders. */
+/** Producer id of the producer of orders. */
 export const PRODUCER_ID = 7n;
 
 const BRIEF_TOPIC = { partitions: 1, settings: { "retention.entries": "4" } };
@@ -52,30 +52,30 @@ const FOLDED_BRIEF_TOPIC = {
   partitions: 1,
   settings: { "retention.entries": "40", "local.retention.bytes": "0" },
 };
-/** Longer than any clock is wrong, so that no lease ends. */
+/** Longer than any clock skew, so that no lease expires. */
 const LEASE_MS = 36_000_000;
 
-/** How the topics are made. */
+/** Options for creating the topics. */
 export interface Topics {
   readonly hasLocalRetention: boolean;
-  /** The brief topic is offloaded too, and keeps enough to be folded. The local retention of the copies comes and goes. */
+  /** Also offloads `brief`, which then retains enough to be folded, and toggles the local retention of `copies`. */
   readonly changesFolded?: boolean;
-  /** The node that leads each partition, or `all` others. Default: the cluster chooses. */
+  /** The leader of each partition; `all` applies to the remaining ones. Default: the cluster chooses. */
   readonly leaders?: Readonly<Record<string, number>>;
 }
 
-/** Each step of a client ends, and may fail. */
+/** Runs the clients of one cluster. Every client step terminates, but may fail. */
 export class Clients {
   /** The batches of orders, in order. */
   readonly orders: { messages: Sent[]; batch: Uint8Array }[] = [];
-  /** All that coordinators have given to jobs. */
+  /** All producer ids and epochs that coordinators have assigned to the jobs. */
   readonly producers: Producer[] = [];
   readonly #site: Site;
   readonly #history: BucketHistory;
   readonly #producerOf: Map<string, Producer> = new Map();
   #running = 0;
   #changesFolded = false;
-  /** Whether clients behave: they abort nothing, and leave no job unfinished. */
+  /** If true, clients abort no transactions and acknowledge all queue messages. */
   isCalm = false;
   #isOver = false;
 
@@ -84,7 +84,7 @@ export class Clients {
     this.#history = history;
   }
 
-  /** How many of them still run. */
+  /** Number of clients that are still running. */
   get running(): number {
     return this.#running;
   }
@@ -124,7 +124,7 @@ export class Clients {
     await broker.queues.create(QUEUE, { isShareGroup: false });
   }
 
-  /** Starts all clients. Between two steps each waits for a multiple of the shape's `thinkMsMax` at most. */
+  /** Starts all clients. The delay between two steps is at most a multiple of the shape's `thinkMsMax`. */
   start(): void {
     this.repeat("orders", 1, (random) => this.order(random));
     this.repeat(BILLING, 2, (random) => this.bill(random));
@@ -137,12 +137,12 @@ export class Clients {
     this.repeat("admin", 6, (random) => this.#administer(random));
   }
 
-  /** Each ends after its present step. */
+  /** Stops each client after its current step. */
   stop(): void {
     this.#isOver = true;
   }
 
-  /** Starts one more client. It ends with the others. */
+  /** Starts an additional client, which stops with the others. */
   async repeat(
     name: string,
     pauses: number,
@@ -161,7 +161,7 @@ export class Clients {
     }
   }
 
-  /** Sends a batch until it is acknowledged. */
+  /** Sends a batch, and retries until it is acknowledged. */
   async order(random: SeededRandom): Promise<void> {
     const timestampMs = this.#site.clock.wallMs();
     const contents = Array.from({ length: 1 + random.below(3) }, () => (
@@ -175,7 +175,7 @@ export class Clients {
     this.#done(ORDERS, messages);
   }
 
-  /** Reads orders, writes an invoice for each, and then commits. Returns whether there were any. */
+  /** Consumes orders, produces an invoice for each, and commits the offset. Returns whether there were any orders. */
   async bill(random: SeededRandom): Promise<boolean> {
     const { messages, next } = await this.#readOn({ name: BILLING, source: ORDERS }, random);
     if (messages.length === 0) return false;
@@ -192,7 +192,7 @@ export class Clients {
     return true;
   }
 
-  /** Takes orders from the queue, writes a result for each, and then accepts them. It may keep them instead. */
+  /** Acquires orders from the queue, produces a result for each, and accepts them. May leave them unacknowledged. */
   async work(random: SeededRandom): Promise<void> {
     const site = this.#site, holder = `worker ${site.clock.nowMs()}`;
     const offsets = await site.call(random, (broker) => take(broker, { holder, count: 4 }));
@@ -210,7 +210,7 @@ export class Clients {
     }
   }
 
-  /** One transaction of a job. After any error the job fences itself. Returns whether it had anything to copy. */
+  /** Runs one transaction of a job. After an error the job fences itself. Returns whether there was input to copy. */
   async copy(
     job: typeof JOBS[number],
     random: SeededRandom,
@@ -260,14 +260,14 @@ export class Clients {
     return this.append(BRIEF, Array(count).fill({ writer: BRIEF }), random);
   }
 
-  /** Moves the shared cursor. The offset of such a move is by how much. */
+  /** Advances the shared cursor. The history records the distance in place of an offset. */
   async consume(random: SeededRandom): Promise<void> {
     const move = this.#history.move("GET", 1);
     const { count } = await this.#site.call(random, (broker) => broker.consume(ORDERS, 1));
     if (count > 0) move.doneMs = this.#site.clock.nowMs();
   }
 
-  /** Sends one batch once. */
+  /** Sends one batch without retries. */
   async append(
     partition: string,
     contents: readonly Content[],
@@ -293,7 +293,7 @@ export class Clients {
     this.#site.transcript.add("client", `${partition} has ${messages.map(({ number }) => number)}`);
   }
 
-  /** Reads some committed messages behind a group's position. */
+  /** Reads some committed messages, starting at a group's committed offset. */
   #readOn({ name, source }: { name: string; source: string }, random: SeededRandom) {
     return this.#site.call(random, async (broker) => {
       const from = await committedOffset(broker, name, source);
@@ -305,7 +305,7 @@ export class Clients {
     });
   }
 
-  /** What has left the disks comes from the bucket, or fails for now. */
+  /** Reads old orders. Offloaded ones come from the bucket, so the read may fail with a transient error. */
   async #readOldOrders(random: SeededRandom): Promise<void> {
     const site = this.#site, history = this.#history;
     const offset = random.below(1 + history.truth.highWatermarkOf(ORDERS));
@@ -353,7 +353,7 @@ export class Clients {
   }
 }
 
-/** Reads committed messages once. `next`: where to go on. */
+/** Performs one `read_committed` read. `next` is the offset of the next read. */
 export async function read(
   broker: ClusterBroker,
   partition: string,
@@ -368,7 +368,7 @@ export async function read(
   return { messages, next: Math.max(offset, reader.endOffset) };
 }
 
-/** Takes orders from the queue, and returns their offsets. */
+/** Acquires orders from the queue, and returns their offsets. */
 export async function take(
   { queues }: ClusterBroker,
   { count, holder }: { holder: string; count: number },

@@ -1,11 +1,11 @@
 /**
- * Damages the bucket of a cluster at random while clients work: objects are deleted, changed or replaced, the bucket is
- * emptied or rolled back, and a clone of the machines writes to it. Whenever `check` passes, a restore must give all that
- * it promises, with the checks of the scenario `bucket`.
+ * Corrupts a cluster's bucket at random under client load: objects are deleted, modified or replaced, the bucket is
+ * emptied or rolled back, and a clone of the cluster writes to it. Whenever `check` passes, a restore must pass all
+ * checks of the scenario `bucket`.
  *
- * `check` speaks for the time of its last cycle and its last verification. So after each damage one of two things must
- * happen in time: `check` fails, or both have happened again. Restores then follow at the first instant at which `check`
- * passes. Only the loss of an offloaded segment may keep it from passing again.
+ * `check` reflects the last backup cycle and the last verification. After each corruption, either `check` must fail or
+ * both must run again within a deadline. The test then restores as soon as `check` passes. Only the loss of an
+ * offloaded segment may cause `check` to fail permanently.
  *
  * `WALRUS_TEST_EFFORT=20` runs more seeds, and `--filter "seed 7:"` replays one of them.
  *
@@ -20,21 +20,21 @@ import { SeededRandom, type SimObject } from "../world/mod.ts";
 import { BackedUpSite } from "./backed_up_site.ts";
 import { ORDERS } from "./clients.ts";
 import { drawBucketShape } from "./shape.ts";
-import { BrokenPromiseError, Site } from "./site.ts";
+import { GuaranteeViolationError, Site } from "./site.ts";
 
 const SEEDS = Math.ceil(6 * testEffort());
 const HARMS_PER_SEED = 3;
 const EVERY_MS = 250;
-/** The status needs some time from the planner to the other nodes, milliseconds. */
+/** Time for the backup status to propagate from the planner to the other nodes, in milliseconds. */
 const STATUS_LAG_MS = 50;
 
-/** A cluster, and what happens to its bucket. */
-class HarmedSite extends BackedUpSite {
+/** A cluster whose bucket the test corrupts. */
+class CorruptedSite extends BackedUpSite {
   readonly #random: SeededRandom;
   readonly #clones: Site[] = [];
   /** Whether the object of an offloaded segment may be lost. */
   readonly #hasLocalRetention: boolean;
-  /** The object that `check` tells the operator to delete. */
+  /** The object that `check` advises the operator to delete. */
   #replaced: string | undefined;
 
   constructor(seed: number) {
@@ -53,7 +53,7 @@ class HarmedSite extends BackedUpSite {
           silentMs: 60_000,
           cycleMsMax: 1000,
           sweepEveryMs,
-          // The sample is the whole backup.
+          // The verification samples the entire backup.
           sampleObjectsMax: Infinity,
         },
       },
@@ -66,18 +66,18 @@ class HarmedSite extends BackedUpSite {
 
   async play(seed: number): Promise<void> {
     const harms = [
-      () => this.#harmSome(() => undefined),
-      () => this.#harmSome((object) => this.#changed(object)),
+      () => this.#corruptSome(() => undefined),
+      () => this.#corruptSome((object) => this.#changed(object)),
       () => this.#rollBack(),
       () => this.#startClone(),
       () => this.bucket.names().forEach((name) => this.harm(name, undefined)),
-      () => this.#harmSome(() => this.#random.pick([...this.bucket.objects.values()])),
+      () => this.#corruptSome(() => this.#random.pick([...this.bucket.objects.values()])),
     ];
     await this.begin({ hasLocalRetention: this.#hasLocalRetention });
     this.clients.start();
     for (let count = 0; count < HARMS_PER_SEED; count++) {
       await this.wait(this.#random.between(500, 1500));
-      // Six seeds have each kind first.
+      // Each kind of corruption comes first in one of six consecutive seeds.
       await (count === 0 ? harms[seed % harms.length]! : this.#random.pick(harms))();
       if (this.#random.chance(0.3)) this.#restartOne();
       if (!await this.#restoreWhenCheckPasses()) return;
@@ -89,19 +89,19 @@ class HarmedSite extends BackedUpSite {
     for (const clone of this.#clones.splice(0)) clone.end();
   }
 
-  /** Returns false if `check` fails for good. */
+  /** Restores as soon as `check` passes. Returns false if it fails permanently. */
   async #restoreWhenCheckPasses(): Promise<boolean> {
-    let harmedMs = this.clock.nowMs();
+    let corruptedMs = this.clock.nowMs();
     const sinceMs = (ageMs: number) => this.clock.nowMs() - ageMs - STATUS_LAG_MS;
     const passes = () => {
       const { backupLagMs, isVerified, unverifiedMs } = this.backup;
-      return isVerified && sinceMs(Math.max(backupLagMs, unverifiedMs)) > harmedMs &&
+      return isVerified && sinceMs(Math.max(backupLagMs, unverifiedMs)) > corruptedMs &&
         this.backupProblems().length === 0;
     };
     const says = (text: RegExp) => this.backupProblems().some((line) => text.test(line));
     for (let moves = 0; !passes(); await this.wait(20)) {
-      const waitedMs = this.clock.nowMs() - harmedMs;
-      const isLost = says(/no disk has/) ||
+      const waitedMs = this.clock.nowMs() - corruptedMs;
+      const isLost = says(/objects without a local replica/) ||
         (moves > 0 && waitedMs > 2000 && says(/is missing the folder/));
       if (isLost) {
         assert.ok(this.#hasLocalRetention, `${this.backupProblems()}`);
@@ -113,7 +113,7 @@ class HarmedSite extends BackedUpSite {
       if (says(/has stopped/) || (waitedMs > 2000 && says(/is missing the folder/))) {
         assert.ok(++moves <= 2, `${this.backupProblems()}`);
         await this.moveBackup();
-        harmedMs = this.clock.nowMs();
+        corruptedMs = this.clock.nowMs();
         await this.wait(EVERY_MS);
       }
       assert.ok(
@@ -128,8 +128,8 @@ class HarmedSite extends BackedUpSite {
     return true;
   }
 
-  /** Harms one object, or a share of all, or all of one kind. */
-  #harmSome(change: (object: SimObject) => SimObject | undefined): void {
+  /** Corrupts one object, a fraction of all objects, or all objects of one kind. */
+  #corruptSome(change: (object: SimObject) => SimObject | undefined): void {
     const random = this.#random,
       kind = random.pick(["", "", "tail/", "segments/", "me", "claims/"]);
     const names = this.bucket.names(`${this.folder}/${kind}`), share = random.pick([0.1, 0.4, 1]);
@@ -142,7 +142,7 @@ class HarmedSite extends BackedUpSite {
     }
   }
 
-  /** Flips a bit, or cuts the object. */
+  /** Flips a bit in the object, or truncates it. */
   #changed(object: SimObject): SimObject {
     const bytes = object.bytes.slice(), at = this.#random.below(Math.max(1, bytes.length));
     if (this.#random.chance(0.3)) return { ...object, bytes: bytes.slice(0, at) };
@@ -159,13 +159,13 @@ class HarmedSite extends BackedUpSite {
     }
   }
 
-  /** The clone has other orders at the same offsets. It keeps running. */
+  /** Starts a clone that has different orders at the same offsets, and leaves it running. */
   async #startClone(): Promise<void> {
     const random = this.#random.fork(`clone ${this.changes.length}`);
     const clone = new Site({ random, shape: this.shape, cloneOf: this });
     this.copyDrives()(clone);
     this.#clones.push(clone);
-    // Either of them may reach the bucket first.
+    // Either cluster may reach the bucket first.
     const late = random.pick(["clone", "n", "nobody"]);
     this.bucket.intercept = ({ from }) => from.startsWith(late) ? "refused" : undefined;
     for (const machine of clone.machines) machine.start();
@@ -188,12 +188,12 @@ class HarmedSite extends BackedUpSite {
 }
 
 for (let seed = 0; seed < SEEDS; seed++) {
-  Deno.test(`Random damage, seed ${seed}: whenever check passes, a restore is whole`, async () => {
-    const site = new HarmedSite(seed);
+  Deno.test(`Random bucket corruption, seed ${seed}: a restore is complete whenever check passes`, async () => {
+    const site = new CorruptedSite(seed);
     try {
       await site.play(seed);
     } catch (error) {
-      if (!(error instanceof BrokenPromiseError)) throw error;
+      if (!(error instanceof GuaranteeViolationError)) throw error;
     } finally {
       site.end();
     }

@@ -1,6 +1,6 @@
 /**
- * The faults of a simulated bucket: how it differs from S3, what happens to single requests, outages, and objects that vanish.
- * The planner is slow between its questions, too.
+ * Fault injection for the simulated bucket: deviations from S3, failures of single requests, outages, and externally
+ * deleted objects. It also delays the backup planner between its RPCs.
  *
  * @module
  */
@@ -22,16 +22,16 @@ const FATES: readonly Fate[] = [
   "late",
   "repeated",
 ];
-/** The part of all requests that have a fate, besides those of an outage. */
+/** Fraction of requests that get a fault, excluding outages. */
 const FATE_SHARES: readonly number[] = [0, 0.02, 0.06, 0.12];
 
-/** One per simulation. Make it before the nodes start. */
+/** Injects the bucket faults of one simulation. Create it before the nodes start. */
 export class BucketFaults {
-  /** How often each has happened. */
+  /** Number of injected faults by kind. */
   readonly counts: Record<string, number> = {};
   readonly #site: BackedUpSite;
   readonly #random: SeededRandom;
-  /** Objects that were looked at for a release. If one vanishes after that, no rule can save it. */
+  /** Objects that a node has checked before offloading. The protocol can't survive their deletion after that check. */
   readonly #looked: Set<string> = new Set();
   #outage: ((request: BucketRequest) => Fate | undefined) | null = null;
   #isRunning = false;
@@ -41,7 +41,7 @@ export class BucketFaults {
     const random = this.#random = site.random.fork("bucket faults");
     const wrongMs = () => random.pick([0, 0, HOUR_MS, -HOUR_MS]);
     bucket.latencyMs = { min: 0.5, max: random.pick([2, 10]) };
-    // A request may take most of the time that a round may take.
+    // One request may use most of a backup cycle's timeout.
     bucket.longMs = { min: 50, max: shape.bucketBounds!.cycleMsMax! };
     bucket.listLagMs = random.pick([0, 0, 300]);
     bucket.pageObjectsMax = random.pick([7, 1000, 1000]);
@@ -79,7 +79,7 @@ export class BucketFaults {
     }
   }
 
-  /** What is under way still arrives. */
+  /** Stops injecting faults. Requests in flight still arrive. */
   end(): void {
     this.#isRunning = false;
     this.#outage = null;
@@ -87,7 +87,7 @@ export class BucketFaults {
     this.#site.onStep = () => {};
   }
 
-  /** All requests, or all of one kind, of one node or of all, have one fate for a while. */
+  /** Applies one fault for some time to all requests or one kind of request, from one node or from all nodes. */
   async #failForSome(): Promise<void> {
     const { clock, machines, transcript } = this.#site, random = this.#random;
     const host = random.chance(0.6) ? random.pick(machines).host : null;
@@ -101,7 +101,7 @@ export class BucketFaults {
     this.#outage = null;
   }
 
-  /** Deletes the object of a segment that is still on disks. */
+  /** Deletes the object of a segment that still has local replicas. */
   #vanish(): void {
     const { bucket, history: { truth: { state } } } = this.#site;
     const names = bucket.names().filter((name) => {

@@ -1,6 +1,6 @@
 /**
- * Folded ranges in one situation each (spec/DESIGN.md, "Segment manifests"). The tests with a rule in their names find its
- * planted bugs (`planted_fold_bugs.ts`). The scenario `bucket` has folds beside faults.
+ * Directed tests of folded ranges (docs/internals/tiered-storage.md). A test with a rule id in its name detects its
+ * planted bugs (`planted_fold_bugs.ts`). The scenario `bucket` combines folds with random faults.
  *
  * @module
  */
@@ -36,7 +36,7 @@ const SWEEPS = { cycleMsMax: 400, sweepEveryMs: 500 };
 const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
 const keyOf = ({ key }: { key: Uint8Array | null }) => Number(new TextDecoder().decode(key!));
 
-/** One node with the offloaded topic `t`. A segment has four messages, and a manifest four segments. Keys count up. */
+/** Starts one node with the offloaded topic `t`: four messages per segment, four segments per manifest, serial keys. */
 async function folding(
   seed: string,
   { keepMs = 400, ...bounds }: Partial<BucketBounds> & { keepMs?: number } = {},
@@ -76,7 +76,7 @@ async function folding(
     named,
     until,
     plan: (atMs?: number) => clock.settle(plan(atMs)),
-    /** Appends whole segments. The time of a message is 1000 plus its key. */
+    /** Appends full segments. The timestamp of a message is 1000 plus its key. */
     async fill(segments: number) {
       for (; segments > 0; segments--) {
         const rows = upTo(keys += 4, keys - 4).map((key) => (
@@ -89,14 +89,14 @@ async function folding(
       until(`the entries become ${wanted}`, () => entries() === wanted),
     /** The numbers of the segments of `t` that have an object. */
     objects: () => named("/segments/t~").map((name) => parseSegmentObjectName(name)!.segment),
-    /** Waits for sweeps after all present restore points have expired. */
+    /** Waits until all current restore points have expired and sweeps have run. */
     async sweeps() {
       for (let left = 4; left > 0; left--) {
         const before = `${named("/sweeps/").at(-1)}`;
         await until("a sweep ends", () => `${named("/sweeps/").at(-1)}` !== before);
       }
     },
-    /** The committed keys from an offset on. An error ends the list. */
+    /** Returns the keys of the committed messages, starting at an offset. An error ends the list. */
     keys: (offset = 0) =>
       call(async (broker) => {
         const found: unknown[] = [];
@@ -109,8 +109,8 @@ async function folding(
         }
         return found;
       }),
-    /** Replaces the node by a restored one. Returns the holes. */
-    async bringBack(download: "all" | "needed") {
+    /** Replaces the node with one that is restored from the bucket. Returns the holes. */
+    async restoreCluster(download: "all" | "needed") {
       await cluster.wait(3 * EVERY_MS);
       machine.wipe(null);
       const disk = machine.drive.mount(), random = new SeededRandom(`restore ${seed}`);
@@ -126,7 +126,7 @@ async function folding(
   };
 }
 
-Deno.test("Folded segments are found by offset, time and leader epoch, and by GET and queues", async () => {
+Deno.test("Folded segments are found by offset, timestamp and leader epoch, and by GET and queues", async () => {
   const { ask, call, fill, finish, keys, take, untilEntries } = await folding("reads");
   await fill(9);
   await untilEntries("1-4 5-8 9 10");
@@ -152,7 +152,7 @@ Deno.test("Folded segments are found by offset, time and leader epoch, and by GE
 
 Deno.test("F5: a transaction stays aborted when its messages and its marker are in different ranges", async () => {
   const cluster = await folding("aborts");
-  const { bringBack, clock, fill, finish, keys, partition, plan, until } = cluster;
+  const { restoreCluster, clock, fill, finish, keys, partition, plan, until } = cluster;
   const abort = await openTransaction(cluster, "a", { t: [{ key: "-1", value: "v" }] });
   const commit = await openTransaction(cluster, "c", { t: [{ key: "-2", value: "v" }] });
   await fill(6);
@@ -170,12 +170,12 @@ Deno.test("F5: a transaction stays aborted when its messages and its marker are 
     read.push(...[...messagesOf(records)].map(keyOf));
   }));
   assert.deepEqual(read, [-2, ...upTo(40)]);
-  assert.deepEqual(await bringBack("all"), []);
+  assert.deepEqual(await restoreCluster("all"), []);
   assert.deepEqual(await keys(), [-2, ...upTo(40)]);
   finish();
 });
 
-Deno.test("F1: nothing is folded into a manifest that the bucket has spoiled", async () => {
+Deno.test("F1: segments are not folded into a manifest that was corrupted in the bucket", async () => {
   const { bucket, entries, fill, finish, keys, named, until, wait } = await folding("read back");
   bucket.onChange = ({ name }) => {
     const object = name.includes("/manifests/") ? bucket.objects.get(name) : undefined;
@@ -189,7 +189,7 @@ Deno.test("F1: nothing is folded into a manifest that the bucket has spoiled", a
   finish();
 });
 
-Deno.test("A short range whose manifest is lost doesn't keep later segments from being folded", async () => {
+Deno.test("A small range with a missing manifest does not block later folds", async () => {
   const { bucket, fill, finish, named, untilEntries } = await folding("short range");
   await fill(2);
   await untilEntries("1-2 3");
@@ -199,7 +199,7 @@ Deno.test("A short range whose manifest is lost doesn't keep later segments from
   finish();
 });
 
-Deno.test("F2: the sweep erases the trimmed segments of a range, and keeps the others", async () => {
+Deno.test("F2: the sweep deletes the trimmed segments of a range, and retains the others", async () => {
   const { call, change, fill, finish, keys, named, objects, sweeps, untilEntries } = await folding(
     "erasure",
     SWEEPS,
@@ -221,10 +221,11 @@ Deno.test("F2: the sweep erases the trimmed segments of a range, and keeps the o
   finish();
 });
 
-Deno.test("Retention by time deletes a folded segment when it expires, also after a restore", async () => {
-  const { bringBack, change, clock, entries, fill, finish, untilEntries, wait } = await folding(
-    "ages",
-  );
+Deno.test("Time-based retention deletes a folded segment when it expires, even after a restore", async () => {
+  const { restoreCluster, change, clock, entries, fill, finish, untilEntries, wait } =
+    await folding(
+      "ages",
+    );
   await fill(2);
   await wait(6000);
   await fill(2);
@@ -234,7 +235,7 @@ Deno.test("Retention by time deletes a folded segment when it expires, also afte
   await wait(3 * EVERY_MS);
   finish();
   clock.jumpWall(3_600_000);
-  await bringBack("needed");
+  await restoreCluster("needed");
   await wait(1000);
   assert.match(entries(), /^1-4 /, "ages stand still");
   await clock.runUntil(() => !entries().startsWith("1-4"), { maxMs: 20_000 });
@@ -248,7 +249,7 @@ Deno.test("F2: the sweep deletes replaced logs in a range, and nothing if its ma
   await fill(8);
   await untilEntries("1-4 5-8 9");
   await sweeps();
-  // As if the topic was compacted once: then only the manifests know the generations.
+  // Simulates an earlier compaction, after which only the manifests record the generations.
   partition().compaction = { ...partition().compaction, generation: 1 };
   await sweeps();
   const [first, second] = named("/manifests/");
@@ -261,7 +262,7 @@ Deno.test("F2: the sweep deletes replaced logs in a range, and nothing if its ma
   finish();
 });
 
-Deno.test("Both remedies for a lost manifest work: a copy, and a trim", async () => {
+Deno.test("A missing manifest can be fixed by a copy or by a trim", async () => {
   const { bucket, call, fill, finish, keys, machine, named, until, untilEntries } = await folding(
     "remedies",
   );
@@ -282,7 +283,7 @@ Deno.test("Both remedies for a lost manifest work: a copy, and a trim", async ()
   finish();
 });
 
-Deno.test("Repeated lookups by time find the manifest in the cache", async () => {
+Deno.test("Repeated timestamp lookups read the manifest from the cache", async () => {
   const { call, fill, finish, untilEntries } = await folding("reads");
   await fill(4);
   await untilEntries("1-4 5");
@@ -295,7 +296,7 @@ Deno.test("Repeated lookups by time find the manifest in the cache", async () =>
   finish();
 });
 
-Deno.test("F3: a restore point keeps its manifest after a later fold has replaced that", async () => {
+Deno.test("F3: a restore point retains its manifest after a later fold supersedes it", async () => {
   const { clock, fill, finish, named, plan, sweeps, untilEntries, wait } = await folding(
     "older manifests",
     { ...SWEEPS, keepMs: 6000 },
@@ -314,7 +315,7 @@ Deno.test("F3: a restore point keeps its manifest after a later fold has replace
   finish();
 });
 
-Deno.test("Ranges are unfolded when their segments must return to the disks, or be compacted", async () => {
+Deno.test("Ranges are unfolded when their segments must be rehydrated or compacted", async () => {
   const { change, fill, finish, keys, partition, until, untilEntries } = await folding("unfold");
   await fill(8);
   await untilEntries("1-4 5-8 9");
@@ -332,10 +333,10 @@ Deno.test("Ranges are unfolded when their segments must return to the disks, or 
   finish();
 });
 
-Deno.test("The verification and a restore find a folded segment that is lost, and a forged manifest", async () => {
+Deno.test("Verification and restore detect a missing folded segment and a forged manifest", async () => {
   for (const download of ["all", "needed"] as const) {
     const {
-      bringBack,
+      restoreCluster,
       bucket,
       clock,
       fill,
@@ -352,7 +353,7 @@ Deno.test("The verification and a restore find a folded segment that is lost, an
     const object = named("/segments/t~")[1]!, manifest = named("/manifests/").at(-1)!;
     bucket.objects.delete(object);
     bucket.objects.set(manifest, bucket.objects.get(named("/manifests/")[0]!)!);
-    // Otherwise a restore finds the records there.
+    // Otherwise the restore would read the records from these objects.
     for (const name of named("/tail/")) bucket.objects.delete(name);
     const missing = () => machine.node!.inspect().backup!.missing.toSorted().join();
     await until(
@@ -363,21 +364,22 @@ Deno.test("The verification and a restore find a folded segment that is lost, an
       hole,
     ) => [hole.firstOffset, hole.endOffset]);
     assert.deepEqual(holes.sort(([a], [b]) => a! - b!), [[4, 8], [32, 48]]);
-    assert.deepEqual(await bringBack(download), holes);
+    assert.deepEqual(await restoreCluster(download), holes);
     assert.deepEqual(await keys(8), [...upTo(32, 8), "RemoteCorruptionError"]);
     assert.deepEqual(await keys(48), upTo(52, 48));
     finish();
   }
 });
 
-Deno.test("F6: after a restore, a range needs the old folder until all its objects are copied", async () => {
-  const { bringBack, bucket, fill, finish, keys, partition, until, untilEntries } = await folding(
-    "copies",
-  );
+Deno.test("F6: after a restore, a range depends on the old prefix until all its objects are copied", async () => {
+  const { restoreCluster, bucket, fill, finish, keys, partition, until, untilEntries } =
+    await folding(
+      "copies",
+    );
   await fill(8);
   await untilEntries("1-4 5-8 9");
   const old = partition().segments[0]!.stored!;
-  assert.deepEqual(await bringBack("needed"), []);
+  assert.deepEqual(await restoreCluster("needed"), []);
   assert.equal(partition().segments.filter(isFolded).length, 2);
   await until("all is copied", () => partition().segments.every(({ stored }) => stored !== old));
   for (const name of bucket.names(`${old}/`)) bucket.objects.delete(name);
@@ -385,25 +387,26 @@ Deno.test("F6: after a restore, a range needs the old folder until all its objec
   finish();
 });
 
-Deno.test("After a restore, the old cluster may delete the manifests that its later folds replace", async () => {
-  const { bringBack, bucket, fill, finish, keys, partition, until, untilEntries } = await folding(
-    "replaced manifests",
-  );
+Deno.test("After a restore, the source cluster may delete the manifests that its later folds supersede", async () => {
+  const { restoreCluster, bucket, fill, finish, keys, partition, until, untilEntries } =
+    await folding(
+      "replaced manifests",
+    );
   await fill(22);
   await untilEntries("1-4 5-8 9-12 13-16 17-20 21-22 23");
   const old = partition().segments[0]!.stored!;
-  // The copies of the segments take days.
+  // Copying the segments takes days.
   bucket.onChange = ({ name }) => {
     if (name.startsWith(`${old}/`) || !/\/segments\/t~.*\/0+1-/.test(name)) return;
     for (const manifest of bucket.names(`${old}/manifests/`)) bucket.objects.delete(manifest);
   };
-  await bringBack("needed");
+  await restoreCluster("needed");
   await until("all is copied", () => partition().segments.every(({ stored }) => stored !== old));
   assert.deepEqual(await keys(), upTo(88));
   finish();
 });
 
-Deno.test("A consumer at the end of a range checks its leader epoch without the manifest", async () => {
+Deno.test("A consumer at the end of a range validates its leader epoch without a manifest read", async () => {
   const { bucket, call, fill, finish, named, untilEntries } = await folding("short range");
   await fill(2);
   await untilEntries("1-2 3");

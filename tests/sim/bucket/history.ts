@@ -1,6 +1,6 @@
 /**
- * What the clients of a cluster have sent and were told, and what its logs and its metadata really were. Each restore is
- * compared with it (`checks.ts`). Times are the simulation's own, in milliseconds.
+ * Records the requests and responses of a cluster's clients, and the actual content of its logs and metadata.
+ * `checks.ts` compares each restore with this history. Times are simulated milliseconds.
  *
  * @module
  */
@@ -22,60 +22,62 @@ import { GroundTruth } from "../ground_truth.ts";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
-/** Something that a client has asked for. */
-export interface Asked {
+/** The timing of a client request. */
+export interface TimedRequest {
   readonly sentMs: number;
-  /** `Infinity`: it was never told that it is done. */
+  /** When the request was acknowledged. `Infinity` if it never was. */
   doneMs: number;
 }
 
-/** What a client puts into a message. */
+/** The content of a produced message. */
 export interface Content {
   readonly writer: string;
-  /** The offset of the message that this one was made from. */
+  /** The offset of the input message from which this message was derived. */
   readonly input?: number;
   readonly key?: string;
   readonly isTombstone?: boolean;
-  /** Its `deliver-after`, milliseconds since 1970. */
+  /** The `deliver-after` header, in Unix milliseconds. */
   readonly dueMs?: number | undefined;
-  /** Its commit. `sentMs` is `Infinity` until that is asked for. */
+  /** The timing of the transaction's commit. `sentMs` is `Infinity` until the commit is requested. */
   readonly transaction?: { sentMs: number; doneMs: number };
 }
 
-/** One message. Its first header has its number. */
-export interface Sent extends Asked, Content {
+/** A produced message. Its first header contains its number. */
+export interface Sent extends TimedRequest, Content {
   readonly number: number;
   /** See {@link textOf}. */
   readonly text: string;
 }
 
-/** A group's commit, or the shared cursor's move. */
-export interface Move extends Asked {
+/** An offset commit, or an advance of the shared cursor. */
+export interface OffsetCommit extends TimedRequest {
   readonly offset: number;
 }
 
-/** Metadata since a time. */
+/** A version of the metadata, and the time from which it applies. */
 export interface Catalog {
   readonly sinceMs: number;
   /** See {@link catalogOf}. */
   readonly text: string;
-  /** By `name~topicEpoch`. */
+  /** Log start offsets by `name~topicEpoch`. */
   readonly firstOffsets: ReadonlyMap<string, number>;
 }
 
-/** One per simulation. */
+/** The history of one simulation. The clients and the nodes' trace events write to it. */
 export class BucketHistory {
   readonly truth: GroundTruth;
-  /** By number. */
+  /** Produced messages by number. */
   readonly sent: Sent[] = [];
-  /** By group. */
-  readonly moves: Map<string, Move[]> = new Map();
-  /** When the acknowledgement of each job was answered, by its offset. */
+  /** Offset commits by group. */
+  readonly moves: Map<string, OffsetCommit[]> = new Map();
+  /** The time at which each queue message's acknowledgement was confirmed, by offset. */
   readonly finishedMs: Map<number, number> = new Map();
   readonly catalogs: Catalog[] = [];
   /** See `GroundTruthOptions.onCommand`. */
   onCommand: (command: Command) => void = () => {};
-  /** By `partition segment`: what its writer has appended, by offset in the segment. Markers are missing. */
+  /**
+   * The messages that each leader appended, by `partition segment` and relative offset. Excludes transaction markers.
+   */
   readonly #logs: Map<string, (Sent | undefined)[]> = new Map();
   readonly #nowMs: () => number;
   #index = 0;
@@ -86,7 +88,7 @@ export class BucketHistory {
     this.truth = new GroundTruth({ onTrim: () => {}, onCommand, onFailure });
   }
 
-  /** Notes messages that are about to be sent, and returns them with their batch. */
+  /** Records messages before they are sent. Returns them with their record batch. */
   pack(
     contents: readonly Content[],
     { producer, timestampMs }: { producer?: BatchProducer | undefined; timestampMs: number },
@@ -114,14 +116,14 @@ export class BucketHistory {
     return { messages, batch: writer.finish(options) };
   }
 
-  /** Notes a move that is about to be asked for. */
-  move(group: string, offset: number): Move {
+  /** Records an offset commit before it is sent. */
+  move(group: string, offset: number): OffsetCommit {
     const move = { offset, sentMs: this.#nowMs(), doneMs: Infinity };
     this.moves.set(group, [...this.moves.get(group) ?? [], move]);
     return move;
   }
 
-  /** The message that was sent with the number of this one. */
+  /** Returns the produced message that has the same number as this one. */
   find({ headers }: Message): Sent | undefined {
     return this.sent[Number(DECODER.decode(headers[0]?.value ?? undefined) || NaN)];
   }
@@ -153,17 +155,21 @@ export class BucketHistory {
     }
   }
 
-  /** The acknowledged messages that no log has. */
+  /** Returns the acknowledged messages that are in no log. */
   lost(): Sent[] {
     const names = new Set(this.#logs.keys().map((key) => key.split(" ")[0]!));
     const lives = [...names].flatMap((name) => this.truth.livesOf(name));
-    const kept = new Set(lives.flatMap(({ born, topic }) => [...this.logOf(topic, born).values()]));
+    const kept = new Set(
+      lives.flatMap(({ firstSegment, topic }) => [...this.logOf(topic, firstSegment).values()]),
+    );
     return this.sent.filter((sent) => sent.doneMs < Infinity && !kept.has(sent));
   }
 
-  /** The committed messages of a partition by their offsets, also those of aborted transactions. */
+  /** Returns the messages below a partition's high watermark by offset, including aborted ones. */
   logOf(partition: string, topicEpoch: number): Map<number, Sent> {
-    const life = this.truth.livesOf(partition).find(({ born }) => born === topicEpoch);
+    const life = this.truth.livesOf(partition).find(({ firstSegment }) =>
+      firstSegment === topicEpoch
+    );
     const all = new Map<number, Sent>();
     life?.segments.forEach(({ baseOffset, committed, number }, at) => {
       const end = life.segments[at + 1]?.baseOffset ?? baseOffset + committed.entries;
@@ -174,14 +180,14 @@ export class BucketHistory {
   }
 }
 
-/** All of a message but its offset. */
+/** Formats all fields of a message except its offset. */
 export function textOf({ headers, key, timestampMs, value }: Message): string {
   const text = (bytes: Uint8Array | null) => bytes && DECODER.decode(bytes);
   const named = headers.map(({ name, value }) => `${name}=${text(value)}`);
   return `${text(key)}: ${text(value)} at ${timestampMs} with ${named}`;
 }
 
-/** What administrators have made: topics, settings, rights and queues. */
+/** Formats the metadata that administrators create: topics, settings, ACLs and queues. */
 export function catalogOf({ queues, topics, users }: MetadataState): string {
   return JSON.stringify([
     [...topics.values()].filter(({ name }) => !isInternal(name))
@@ -190,7 +196,7 @@ export function catalogOf({ queues, topics, users }: MetadataState): string {
         `${partitions.length}x${replicationFactor}`,
         Object.entries(settings).sort().join(" "),
       ]).sort(),
-    [...users.rights].map(([user, rights]) => [user, rights.map(({ name }) => name)]),
+    [...users.acls].map(([user, acls]) => [user, acls.map(({ name }) => name)]),
     [...queues.byId.values()].map(({ id, name }) => [id, name]),
   ]);
 }

@@ -1,11 +1,12 @@
 /**
- * The scenarios `bucket`, `briefBucket` and `aging`. A cluster with a bucket serves clients while nodes and bucket fail. Then
- * it is restored, as if it had burnt down at random times and at the end. Each result is compared with what clients were told.
+ * The scenarios `bucket`, `briefBucket` and `aging`. A cluster with a bucket serves clients while nodes and the bucket
+ * fail. It is then restored as if it had been destroyed, at random times and at the end. Each restored cluster is
+ * compared with the client history.
  *
- * - `site.ts` is a cluster; `backed_up_site.ts` the first one, and `restored_site.ts` one that is restored.
- * - `clients.ts` has the load, `history.ts` what it was told, and `checks.ts` the promises.
- * - `shape.ts` and `faults.ts` have what a seed decides.
- * - `aging.ts` adds moves, folds, reassignments and erasure. `replica_changes.ts` checks the moves.
+ * - `site.ts` is a cluster, `backed_up_site.ts` the source cluster, and `restored_site.ts` a restored cluster.
+ * - `clients.ts` generates the load, `history.ts` records it, and `checks.ts` checks the guarantees.
+ * - `shape.ts` and `faults.ts` derive the configuration and the faults from the seed.
+ * - `aging.ts` adds replica moves, folds, reassignments and erasure. `replica_changes.ts` checks the moves.
  *
  * @module
  */
@@ -22,15 +23,15 @@ import { BackedUpSite } from "./backed_up_site.ts";
 import { DAY_MS } from "./clients.ts";
 import { BucketFaults } from "./faults.ts";
 import { BUCKET_SCENARIOS, type BucketScenarioName, drawBucketShape } from "./shape.ts";
-import { BrokenPromiseError } from "./site.ts";
+import { GuaranteeViolationError } from "./site.ts";
 
 export { BUCKET_SCENARIOS, type BucketScenarioName, isBucketScenario } from "./shape.ts";
 
-/** Without faults, all that was acknowledged is in a moment after the time of so many rounds and requests. */
+/** Without faults, all acknowledged data reaches a restore point within this number of backup cycles and requests. */
 const WINDOW_ROUNDS = 2;
 const WINDOW_REQUESTS = 40;
 
-/** Runs one seed to its end. */
+/** Runs one seed to completion. */
 export async function simulateBucket(
   scenario: BucketScenarioName,
   { onLine, seed }: SimOptions,
@@ -77,7 +78,9 @@ export async function simulateBucket(
     await aging?.check();
     await restoreAll(site, { scenario, sinceMs: await catchUp(site) });
   } catch (error) {
-    if (!(error instanceof BrokenPromiseError)) site.fail(`uncaught: ${(error as Error).stack}`);
+    if (!(error instanceof GuaranteeViolationError)) {
+      site.fail(`uncaught: ${(error as Error).stack}`);
+    }
   } finally {
     globalThis.removeEventListener("unhandledrejection", onRejection);
     stopListening();
@@ -106,12 +109,12 @@ async function stopClients(site: BackedUpSite): Promise<void> {
   await site.until("all clients end", () => clients.running === 0);
 }
 
-/** After the faults, the backup must catch up. Returns the time of the last acknowledgement. */
+/** Waits for the backup to catch up after the faults. Returns the time of the last acknowledgement. */
 async function catchUp(site: BackedUpSite): Promise<number> {
   const { bucket, clients, clock, shape } = site;
   await site.awaitUploadedAgain();
   await site.awaitRestorePoint();
-  // The last one has no moment yet. A backup that takes the cluster for idle would never write one.
+  // The last write is in no restore point yet. A backup that wrongly considers the cluster idle would never write one.
   await site.settle("the last order", clients.order(site.random.fork("last")));
   const sinceMs = clock.nowMs() + 1;
   const dateMs = bucket.nowMs;
@@ -155,7 +158,7 @@ async function restoreAll(
   }
 }
 
-/** What shows that a run gets to all parts of the backup. `seedsWithAll`: it has moves, folds, power cuts and restores. */
+/** Returns coverage counters. `seedsWithAll` counts runs that had moves, folds, power losses and restores. */
 function reachedBy(site: BackedUpSite, aging: Aging | null): Record<string, number> {
   const { changes, history, machines, restores } = site;
   const count = (text: string, isWritten: boolean) =>
@@ -169,7 +172,7 @@ function reachedBy(site: BackedUpSite, aging: Aging | null): Record<string, numb
     Boolean,
   );
   return {
-    moments: count("/restore-points/", true),
+    restorePoints: count("/restore-points/", true),
     partialRestorePoints: count("-partial", true),
     sweeps: count("/sweeps/", true),
     sweptRestorePoints: count("/restore-points/", false),

@@ -1,5 +1,5 @@
 /**
- * Checks each drop of a sealed replica when it is committed (spec/DESIGN.md, rules V2 to V4), and counts moves.
+ * Checks each removal of a sealed replica when it commits (rules V2 to V4), and counts replica moves.
  *
  * @module
  */
@@ -14,24 +14,24 @@ import {
 import { logNameOf, targetOf } from "../../../server/replication/segment/mod.ts";
 import type { Machine } from "../machine.ts";
 
-/** What the checker needs. */
+/** Dependencies of {@link ReplicaChanges}. */
 export interface ReplicaChangesParts {
   /** Metadata after the last committed command. */
   readonly state: MetadataState;
   readonly machines: readonly Machine[];
-  /** Whether repair may take a node for lost. Its replica is dropped on the word of a majority, and may be a zone's last one. */
+  /** Whether repair may declare a node lost. A majority then suffices to drop its replica, even a zone's last one. */
   readonly mayLoseNodes: boolean;
   readonly onFailure: (message: string) => void;
 }
 
-/** Follows the replica sets of sealed segments. The scenario `aging` passes it each applied command. */
+/** Tracks the replica sets of sealed segments. The scenario `aging` passes it each applied command. */
 export class ReplicaChanges {
-  /** Drops that followed an addition beyond the replication factor. */
+  /** Number of replica removals that followed an addition beyond the replication factor. */
   moves = 0;
   readonly #parts: ReplicaChangesParts;
   /** Segments whose last change was such an addition. */
   readonly #moving: WeakSet<SegmentInfo> = new WeakSet();
-  /** The lowest replication factor that each topic has had. A drop may be committed after the factor was raised. */
+  /** The lowest replication factor that each topic has had. A removal may commit after the factor was raised. */
   readonly #factorsMin: Map<string, number> = new Map();
 
   constructor(parts: ReplicaChangesParts) {
@@ -68,7 +68,7 @@ export class ReplicaChanges {
     const { machines, mayLoseNodes } = this.#parts, { length, replicas } = segment;
     if (replicas.length < factor) yield `only the nodes ${replicas} keep it`;
     const name = logNameOf(targetOf(partition, segment));
-    // The store of a node that is down can't be inspected.
+    // The log store of a node that is down can't be inspected.
     const partial = replicas.filter((id) => {
       const store = machines[id - 1]!.node?.inspect().store;
       return store !== undefined && (store.get(name)?.endPosition ?? 0) !== length;

@@ -1,6 +1,6 @@
 /**
- * "The backup is fine" means that its newest restore point can be restored: rules 12 and 13 of spec/DESIGN.md, "The
- * bucket", and a full bucket. Each test plays one situation. `corruption_test.ts` mixes them at random.
+ * Directed tests that a healthy backup status implies a restorable latest restore point. They cover backup rules 12 and
+ * 13 (docs/internals/backup.md), and a full bucket. `corruption_test.ts` combines the same faults at random.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import { keyedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { drawBucketShape } from "./shape.ts";
-import { BrokenPromiseError, Site } from "./site.ts";
+import { GuaranteeViolationError, Site } from "./site.ts";
 
 const EVERY_MS = 300;
 const NEVER_MS = 1e9;
@@ -30,14 +30,14 @@ const SWEEPS = { cycleMsMax: 600, sweepEveryMs: 600 };
 
 interface Setting {
   readonly nodes?: number;
-  /** Messages in a segment. Default: 4. */
+  /** Messages per segment. Default: 4. */
   readonly entries?: number;
   readonly bounds?: Partial<BucketBounds>;
-  /** Of the topic `t`. */
+  /** Settings of the topic `t`. */
   readonly settings?: Record<string, string>;
 }
 
-/** A cluster with the topic `t`, whose segments are short. */
+/** A cluster with the topic `t`, which has small segments. */
 class Cluster extends Site {
   /** The values that were acknowledged. */
   values: string[] = [];
@@ -80,7 +80,7 @@ class Cluster extends Site {
     }
   }
 
-  /** Waits for a cycle that began after the call. */
+  /** Waits for a backup cycle that starts after this call. */
   backedUp(): Promise<void> {
     const sinceMs = this.clock.nowMs();
     return this.until(
@@ -89,7 +89,7 @@ class Cluster extends Site {
     );
   }
 
-  /** Waits for a verification that began after the call, and has found no damage. */
+  /** Waits for a verification that starts after this call and finds no corruption. */
   verified(): Promise<void> {
     const sinceMs = this.clock.nowMs();
     return this.until(
@@ -129,7 +129,7 @@ class Cluster extends Site {
     this.bucket.objects.set(name, { ...object, bytes });
   }
 
-  /** As `walrus dump t --from`. */
+  /** Equivalent to `walrus dump t --from`. */
   async dump(options: { folder?: string; atMs?: number } = {}): Promise<string[]> {
     const plan = await planRestore(await this.#open(options.folder), { atMs: options.atMs });
     const values: string[] = [], planned = plan.partitions.find(({ info }) => info.name === "t");
@@ -139,7 +139,7 @@ class Cluster extends Site {
     return values;
   }
 
-  /** Each restore point of the first folder has a beginning of one cluster's values, and all have the same cluster's. */
+  /** Checks that every restore point under the first prefix has the leading values of one and the same cluster. */
   async mustHaveOneHistory(clone: Cluster): Promise<void> {
     const folder = this.bucket.names()[0]!.slice(0, 36), dumps: string[][] = [];
     for (const { timeMs } of (await this.#open(folder)).restorePoints) {
@@ -166,7 +166,7 @@ function test(name: string, setting: Setting, play: (site: Cluster) => Promise<v
       await site.backedUp();
       await play(site);
     } catch (error) {
-      if (!(error instanceof BrokenPromiseError)) throw error;
+      if (!(error instanceof GuaranteeViolationError)) throw error;
     } finally {
       for (const each of [site, ...site.clones]) each.end();
     }
@@ -177,7 +177,7 @@ function test(name: string, setting: Setting, play: (site: Cluster) => Promise<v
 const STOPPED = /the backup has stopped: another cluster .*new-backup-folder/;
 
 test(
-  "Rule 12: a clone that starts first and the original both stop, also after restarts",
+  "Rule 12: a clone that starts first and the original both stop their backups, even after restarts",
   {},
   async (site) => {
     site.end();
@@ -195,7 +195,7 @@ test(
     await clone.checkFails(STOPPED);
     await site.mustHaveOneHistory(clone);
     await assert.rejects(site.dump(), /is closed: .*may belong to the clone/);
-    // Not even the loss of the evidence ends the conflict.
+    // The conflict persists even if its evidence is deleted from the bucket.
     clone.end();
     for (const part of ["claims/", "restore-points/", "segments/"]) {
       for (const name of site.names(part)) site.bucket.objects.delete(name);
@@ -227,7 +227,7 @@ for (const nodes of [1, 3]) {
       await clone.write("TEST", 8);
       await clone.checkFails(STOPPED);
       assert.deepEqual(written, []);
-      // The original is idle. A conflict outlives its planner.
+      // The original is idle. The conflict must survive a change of planner.
       await site.checkFails(STOPPED);
       await site.restart();
       await site.checkFails(STOPPED);
@@ -236,7 +236,7 @@ for (const nodes of [1, 3]) {
 }
 
 test(
-  "Rule 12: of two clusters that claim at the same time, at most one uploads",
+  "Rule 12: if two clusters claim the backup concurrently, at most one uploads",
   {},
   async (site) => {
     site.end();
@@ -267,7 +267,7 @@ test(
 test("Rule 12: the compaction of a clone uploads nothing", {
   settings: { "cleanup.policy": "compact", "min.compaction.lag.ms": "3600000" },
 }, async (site) => {
-  // Compaction takes only stored segments.
+  // Compaction processes only uploaded segments.
   await site.until(
     "it is stored",
     () => site.metadata.partitions.get("t")!.segments[0]!.stored !== null,
@@ -313,56 +313,64 @@ test("Rule 12: a cluster with a conflict offloads nothing", { bounds: SWEEPS }, 
   assert.deepEqual(await site.dump(), site.values);
 });
 
-test("Rule 12: copies that were put back continue in a new folder", {}, async (site) => {
-  site.end();
-  const putBack = site.copyDrives(), values = [...site.values];
-  await site.start();
-  await site.write("undone", 3);
-  await site.backedUp();
-  const undone = [...site.values], old = site.backup.folder;
-  site.end();
-  putBack(site);
-  site.values = values;
-  await site.start();
-  await site.write("real", 7);
-  await site.checkFails(STOPPED);
-  await site.moveBackup();
-  await site.verified();
-  assert.deepEqual(site.backupProblems(), []);
-  // A restore takes the new folder by itself. The old one keeps its history.
-  assert.deepEqual(await site.dump(), site.values);
-  assert.deepEqual(await site.dump({ folder: old, atMs: Infinity }), undone);
-});
+test(
+  "Rule 12: a cluster that is rolled back to disk snapshots continues under a new prefix",
+  {},
+  async (site) => {
+    site.end();
+    const putBack = site.copyDrives(), values = [...site.values];
+    await site.start();
+    await site.write("undone", 3);
+    await site.backedUp();
+    const undone = [...site.values], old = site.backup.folder;
+    site.end();
+    putBack(site);
+    site.values = values;
+    await site.start();
+    await site.write("real", 7);
+    await site.checkFails(STOPPED);
+    await site.moveBackup();
+    await site.verified();
+    assert.deepEqual(site.backupProblems(), []);
+    // A restore selects the new prefix automatically. The old prefix retains its history.
+    assert.deepEqual(await site.dump(), site.values);
+    assert.deepEqual(await site.dump({ folder: old, atMs: Infinity }), undone);
+  },
+);
 
-test("Rule 12: after a move, a clone doesn't sweep the offloaded segments of the old folder", {
-  bounds: SWEEPS,
-  settings: { "local.retention.bytes": "0" },
-}, async (site) => {
-  const segments = () => site.metadata.partitions.get("t")!.segments;
-  await site.write("real", 10);
-  await site.until("segments are offloaded", () => segments().filter(isOffloaded).length >= 2);
-  await site.backedUp();
-  const old = site.backup.folder;
-  // The clone knows all claims on the old folder.
-  site.bucket.intercept = () => "refused";
-  await site.wait(2 * EVERY_MS);
-  const clone = site.clone(), folder = await site.moveBackup();
-  await site.wait(EVERY_MS);
-  site.bucket.intercept = ({ kind }) => kind === "copy" ? "refused" : undefined;
-  await site.verified();
-  await clone.start();
-  await clone.settle("a deletion", clone.insist(clone.random, (b) => b.deleteTopic("t")));
-  await site.wait(8 * SWEEPS.sweepEveryMs);
-  assert.deepEqual(await site.dump({ folder }), site.values);
-  assert.match(clone.backupProblems().join(), STOPPED);
-  site.bucket.intercept = () => undefined;
-  await site.until("all are copied", () => segments().every(({ stored }) => stored !== old));
-  for (const name of site.bucket.names(`${old}/`)) site.bucket.objects.delete(name);
-  clone.end();
-  await site.restart();
-  await site.verified();
-  assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
-});
+test(
+  "Rule 12: after the backup moves, a clone does not sweep the offloaded segments under the old prefix",
+  {
+    bounds: SWEEPS,
+    settings: { "local.retention.bytes": "0" },
+  },
+  async (site) => {
+    const segments = () => site.metadata.partitions.get("t")!.segments;
+    await site.write("real", 10);
+    await site.until("segments are offloaded", () => segments().filter(isOffloaded).length >= 2);
+    await site.backedUp();
+    const old = site.backup.folder;
+    // The clone's metadata has all claims on the old prefix.
+    site.bucket.intercept = () => "refused";
+    await site.wait(2 * EVERY_MS);
+    const clone = site.clone(), folder = await site.moveBackup();
+    await site.wait(EVERY_MS);
+    site.bucket.intercept = ({ kind }) => kind === "copy" ? "refused" : undefined;
+    await site.verified();
+    await clone.start();
+    await clone.settle("a deletion", clone.insist(clone.random, (b) => b.deleteTopic("t")));
+    await site.wait(8 * SWEEPS.sweepEveryMs);
+    assert.deepEqual(await site.dump({ folder }), site.values);
+    assert.match(clone.backupProblems().join(), STOPPED);
+    site.bucket.intercept = () => undefined;
+    await site.until("all are copied", () => segments().every(({ stored }) => stored !== old));
+    for (const name of site.bucket.names(`${old}/`)) site.bucket.objects.delete(name);
+    clone.end();
+    await site.restart();
+    await site.verified();
+    assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
+  },
+);
 
 test("Claims: an outage leaves no conflict, and the sweep deletes old claims", {
   bounds: { sweepEveryMs: 10_000 },
@@ -382,12 +390,12 @@ test("Claims: an outage leaves no conflict, and the sweep deletes old claims", {
   assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
 });
 
-test("Rule 13: an idle cluster notices an emptied bucket within two cycles", {}, async (site) => {
+test("Rule 13: an idle cluster detects an emptied bucket within two cycles", {}, async (site) => {
   await site.verified();
   site.bucket.objects.clear();
   await site.wait(2 * EVERY_MS);
   assert.match(site.backupProblems().join(), /is corrupt: missing from the bucket/);
-  // It may be a disk that isn't mounted, so the operator decides.
+  // The cause may be an unmounted disk, so an operator must decide.
   await site.checkFails(/is missing the folder/);
   await site.restart();
   assert.match(site.backupProblems().join(), /latest restore point is corrupt/);
@@ -398,7 +406,7 @@ test("Rule 13: an idle cluster notices an emptied bucket within two cycles", {},
 });
 
 test(
-  "Rule 13: a bucket that is rolled back is noticed within two cycles, and repaired",
+  "Rule 13: a rolled-back bucket is detected within two cycles, and repaired",
   {},
   async (site) => {
     const old = new Map(site.bucket.objects);
@@ -434,28 +442,32 @@ for (const part of ["segments/", "tail/minutes/", "tail/pieces/", "meta/", "rest
   }
 }
 
-test("Rule 13: a damaged offloaded segment fails check across a restart, until it is back", {
-  settings: { "local.retention.bytes": "0" },
-}, async (site) => {
-  await site.write("real", 8);
-  await site.until(
-    "it is offloaded",
-    () => site.metadata.partitions.get("t")!.segments.some(isOffloaded),
-  );
-  const name = site.names("segments/")[0]!, good = site.bucket.objects.get(name)!;
-  site.flipBit(name);
-  await site.checkFails(/no disk has/);
-  await site.restart();
-  await site.backedUp();
-  await site.wait(20 * EVERY_MS);
-  assert.deepEqual([site.backup.missing, site.backup.isVerified], [[name], false]);
-  site.bucket.objects.set(name, good);
-  await site.verified();
-  assert.deepEqual(site.backupProblems(), []);
-});
+test(
+  "Rule 13: a corrupt offloaded segment fails check, even after a restart, until it is repaired",
+  {
+    settings: { "local.retention.bytes": "0" },
+  },
+  async (site) => {
+    await site.write("real", 8);
+    await site.until(
+      "it is offloaded",
+      () => site.metadata.partitions.get("t")!.segments.some(isOffloaded),
+    );
+    const name = site.names("segments/")[0]!, good = site.bucket.objects.get(name)!;
+    site.flipBit(name);
+    await site.checkFails(/objects without a local replica/);
+    await site.restart();
+    await site.backedUp();
+    await site.wait(20 * EVERY_MS);
+    assert.deepEqual([site.backup.missing, site.backup.isVerified], [[name], false]);
+    site.bucket.objects.set(name, good);
+    await site.verified();
+    assert.deepEqual(site.backupProblems(), []);
+  },
+);
 
-// A store reports the checksum that it computed at the upload. A forgery shows the same as later corruption.
-test("Rule 13: a repair doesn't accept the store's checksum for a damaged segment", {
+// An object store reports the checksum that it computed at upload. A forgery has the same effect as later corruption.
+test("Rule 13: a repair does not trust the object store's checksum of a corrupt segment", {
   entries: 6,
   bounds: { blockBytes: 1 },
 }, async (site) => {
@@ -477,7 +489,7 @@ test("Rule 13: a repair doesn't accept the store's checksum for a damaged segmen
   assert.deepEqual(await site.dump(), site.values);
 });
 
-test("Verification: tail objects that the sweep replaces meanwhile are no damage", {
+test("Verification: tail objects that a concurrent sweep replaces are not reported as corrupt", {
   entries: 100,
 }, async (site) => {
   for (let left = 8; left > 0; left--) {
@@ -486,7 +498,7 @@ test("Verification: tail objects that the sweep replaces meanwhile are no damage
   }
   await site.verified();
   const { objects } = site.bucket, originals = site.names("tail/minutes/");
-  // As `reduceTail()` does: one before each inspection lists the tail, and one after that.
+  // Replaces objects as `reduceTail()` does: one before each inspection lists the tail objects, and one after.
   const reduceNext = () => {
     const name = originals.pop();
     if (name === undefined) return;
@@ -501,7 +513,7 @@ test("Verification: tail objects that the sweep replaces meanwhile are no damage
   assert.deepEqual([...damages], [null]);
 });
 
-test("Verification: its cost per cycle doesn't grow with the backup", {}, async (site) => {
+test("Verification: the cost per cycle does not grow with the backup", {}, async (site) => {
   await site.write("real", 800);
   await site.verified();
   await site.verified();
@@ -512,7 +524,7 @@ test("Verification: its cost per cycle doesn't grow with the backup", {}, async 
   assert.ok(site.names("segments/").length >= 200 && perCycle < 30, `${perCycle} requests`);
 });
 
-test("A full bucket is swept, and the backup goes on", {
+test("A full bucket triggers a sweep, and the backup resumes", {
   bounds: { cycleMsMax: 600, sweepEveryMs: 48_000 },
 }, async (site) => {
   const [old] = site.names("segments/t~");
@@ -532,7 +544,7 @@ test("A full bucket is swept, and the backup goes on", {
 });
 
 test(
-  "After a move, check fails until the new folder has a restore point, and --at finds that folder",
+  "After the backup moves, check fails until the new prefix has a restore point, and --at finds that prefix",
   {},
   async (site) => {
     const id = site.bucket.names()[0]!.slice(0, 36);
@@ -547,20 +559,27 @@ test(
   },
 );
 
-test("After two moves, --at names the folder that has that time", {}, async (site) => {
-  const folders = [site.bucket.names()[0]!.slice(0, 36)], timesMs: number[] = [];
-  for (let moves = 0; moves <= 2; moves++) {
-    if (moves > 0) folders.push(await site.moveBackup());
-    await site.write("real", 2);
-    await site.backedUp();
-    await site.clock.runFor(2000);
-    timesMs.push(site.clock.wallMs());
-    await site.clock.runFor(2000);
-  }
-  for (const [right, atMs] of timesMs.entries()) {
-    await site.dump({ folder: folders[right]!, atMs });
-    for (const folder of folders.toSpliced(right, 1)) {
-      await assert.rejects(site.dump({ folder, atMs }), new RegExp(`--cluster ${folders[right]}`));
+test(
+  "After the backup moves twice, --at names the prefix that covers the requested time",
+  {},
+  async (site) => {
+    const folders = [site.bucket.names()[0]!.slice(0, 36)], timesMs: number[] = [];
+    for (let moves = 0; moves <= 2; moves++) {
+      if (moves > 0) folders.push(await site.moveBackup());
+      await site.write("real", 2);
+      await site.backedUp();
+      await site.clock.runFor(2000);
+      timesMs.push(site.clock.wallMs());
+      await site.clock.runFor(2000);
     }
-  }
-});
+    for (const [right, atMs] of timesMs.entries()) {
+      await site.dump({ folder: folders[right]!, atMs });
+      for (const folder of folders.toSpliced(right, 1)) {
+        await assert.rejects(
+          site.dump({ folder, atMs }),
+          new RegExp(`--cluster ${folders[right]}`),
+        );
+      }
+    }
+  },
+);

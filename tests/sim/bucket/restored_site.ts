@@ -1,5 +1,5 @@
 /**
- * A cluster that is restored from a copy of a bucket: what clients find there, and how they go on.
+ * A cluster that is restored from a copy of a bucket. Checks the restored state, and that clients can resume.
  *
  * @module
  */
@@ -15,29 +15,29 @@ import {
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { SimObject } from "../world/mod.ts";
-import { checkOutputs, checkSame, type Seen } from "./checks.ts";
+import { checkOutputs, checkSame, type ObservedCluster } from "./checks.ts";
 import { BILLING, Clients, DAY_MS, DELAY_MS, JOBS, ORDERS, PRODUCER_ID } from "./clients.ts";
 import type { BucketHistory } from "./history.ts";
-import { drain, look } from "./look.ts";
+import { drain, observeCluster } from "./observe.ts";
 import { Site, type SiteOptions } from "./site.ts";
 
-/** What a restore begins with. */
-export interface Remains {
+/** The input of a restore. */
+export interface RestoreInput {
   readonly objects: ReadonlyMap<string, SimObject>;
-  /** The id of the cluster that is restored. */
+  /** The id of the source cluster. */
   readonly folder: string;
-  /** The date, and how much the bucket's is wrong, in milliseconds. */
+  /** The wall-clock time, and the clock skew of the object store, in milliseconds. */
   readonly wallMs: number;
   readonly dateErrorMs: number;
 }
 
-/** See above. */
+/** A restored cluster. `BackedUpSite.restore()` creates it. */
 export class RestoredSite extends Site {
   readonly #history: BucketHistory;
   readonly #folder: string;
   readonly #options: SiteOptions & { history: BucketHistory };
 
-  constructor(options: SiteOptions & { history: BucketHistory }, remains: Remains) {
+  constructor(options: SiteOptions & { history: BucketHistory }, remains: RestoreInput) {
     super(options);
     this.#history = options.history;
     this.#folder = remains.folder;
@@ -50,7 +50,7 @@ export class RestoredSite extends Site {
     };
   }
 
-  /** As `walrus restore --dry-run --at`. */
+  /** Equivalent to `walrus restore --dry-run --at`. */
   plan(atMs?: number): Promise<RestorePlan> {
     const source = { store: this.bucket.store("restore"), clock: this.clock, crc32c };
     const planned = Backup.open(source, { clusterId: this.#folder })
@@ -58,7 +58,10 @@ export class RestoredSite extends Site {
     return this.settle("the restore is planned", planned);
   }
 
-  /** Restores to the first machine, and starts it. Half of the restores download only what they must. Returns the number of holes. */
+  /**
+   * Restores to the first machine and starts it. Half of the restores download only the required data. Returns the
+   * number of holes.
+   */
   async restore(plan: RestorePlan): Promise<number> {
     const { drive } = this.machines[0]!;
     const world = { disk: drive.mount(), clock: this.clock, random: this.random, crc32c };
@@ -66,14 +69,14 @@ export class RestoredSite extends Site {
     const options = { nodeId: 1, limits: this.shape.storage };
     const restored = chosen.then((plan) => restore(plan, world, options));
     const { holes } = await this.settle("the restore ends", restored);
-    // What it hasn't synced is lost.
+    // Data that the restore has not synced is lost.
     drive.crash("lost");
     await this.start(1);
     return holes.length;
   }
 
-  /** The old cluster's clients have lived on, and now use this one. `seen`: what it began with. */
-  async goOn(old: Clients, seen: Seen): Promise<void> {
+  /** Resumes the source cluster's clients against this cluster. `seen` is the state right after the restore. */
+  async goOn(old: Clients, seen: ObservedCluster): Promise<void> {
     await this.start();
     await this.settle("the producer goes on", this.#produce(old, seen));
     const clients = new Clients(this, this.#history);
@@ -98,15 +101,15 @@ export class RestoredSite extends Site {
     }
   }
 
-  async #lookWhenStable(): Promise<Seen> {
+  async #lookWhenStable(): Promise<ObservedCluster> {
     for (;; await this.wait(10)) {
-      const seen = await look(this, this.#history, { isQueueAsked: false });
+      const seen = await observeCluster(this, this.#history, { readsQueue: false });
       if (seen.partitions.values().every(({ next, stable }) => next === stable)) return seen;
     }
   }
 
-  /** A batch that was restored is still recognized. Then the producer leaves a gap, which is accepted once. */
-  async #produce({ orders }: Clients, seen: Seen): Promise<void> {
+  /** Checks that a restored batch is still detected as a duplicate, and that one sequence gap is accepted. */
+  async #produce({ orders }: Clients, seen: ObservedCluster): Promise<void> {
     const append = (batch: Uint8Array) =>
       this.insist(
         this.random,
@@ -132,8 +135,8 @@ export class RestoredSite extends Site {
   }
 
   /**
-   * The old folder is deleted when no segment needs it, and this cluster burns down, too. Its own backup must have all that
-   * it has.
+   * Deletes the old prefix once no segment depends on it, then destroys this cluster too. Its own backup must contain
+   * all its data.
    */
   async restoreInTurn(): Promise<void> {
     const { clusterId: folder } = this.broker.describeCluster(0), { bucket, clock, shape } = this;
@@ -151,7 +154,7 @@ export class RestoredSite extends Site {
     );
     try {
       if (await next.restore(await next.plan()) > 0) next.fail("it has holes");
-      const after = await look(next, this.#history, { isQueueAsked: false });
+      const after = await observeCluster(next, this.#history, { readsQueue: false });
       for (const problem of checkSame(before, after)) next.fail(problem);
     } finally {
       next.end();
@@ -159,9 +162,9 @@ export class RestoredSite extends Site {
     }
   }
 
-  /** Lets the delays end. Then the queue must give out the delayed orders of `seen`. */
-  async awaitDelayed(seen: Seen): Promise<void> {
-    // A node that runs doesn't believe such a jump.
+  /** Advances time past the delays, and checks that the queue delivers the delayed orders of `seen`. */
+  async awaitDelayed(seen: ObservedCluster): Promise<void> {
+    // A running node would ignore such a clock jump.
     this.end();
     this.clock.jumpWall(DELAY_MS + DAY_MS);
     await this.start();

@@ -1,8 +1,8 @@
 /**
- * The schedules of the bucket's rules (spec/DESIGN.md, "The bucket"), played step by step. Random faults bring about most of
- * them too rarely. The checks are those of the scenario, and each test finds a planted bug (`planted_bucket_bugs.ts`).
+ * Directed schedules for the backup rules (docs/internals/backup.md), most of which random faults rarely produce. The
+ * tests use the checks of the scenario `bucket`, and each detects a planted bug (`planted_bucket_bugs.ts`).
  *
- * Node 1 leads Raft and plans the backup. Unless a test says otherwise, node 2 leads all partitions.
+ * Node 1 is the Raft leader and the backup planner. By default, node 2 leads all partitions.
  *
  * @module
  */
@@ -20,9 +20,9 @@ import { SeededRandom } from "../world/mod.ts";
 import { BackedUpSite, type RestoreOptions } from "./backed_up_site.ts";
 import { checkSame } from "./checks.ts";
 import { BRIEF, DAY_MS, JOBS, ORDERS, OUTPUTS, TABLE, type Topics } from "./clients.ts";
-import { look } from "./look.ts";
+import { observeCluster } from "./observe.ts";
 import { drawBucketShape } from "./shape.ts";
-import { BrokenPromiseError } from "./site.ts";
+import { GuaranteeViolationError } from "./site.ts";
 
 const EVERY_MS = 300;
 const NEVER_MS = 1e9;
@@ -33,7 +33,7 @@ interface Setting extends Partial<Topics> {
   readonly dateErrorMs?: number;
 }
 
-/** A cluster that has started. The same setting gives the same cluster, with the same id. */
+/** A running cluster. The same options produce the same cluster, with the same id. */
 class Play extends BackedUpSite {
   readonly own: SeededRandom = new SeededRandom("play");
 
@@ -55,7 +55,7 @@ class Play extends BackedUpSite {
     for (const machine of this.machines) machine.dateErrorMs = dateErrorMs;
   }
 
-  /** Does a client's step several times. */
+  /** Runs a client step several times. */
   async times(count: number, step: (random: SeededRandom) => Promise<unknown>): Promise<void> {
     for (; count > 0; count--) await this.settle("a client's step", step(this.own));
   }
@@ -64,7 +64,7 @@ class Play extends BackedUpSite {
     return this.times(count, (random) => this.clients.order(random));
   }
 
-  /** An order comes, and all clients do their work with it. */
+  /** Produces an order, and lets all clients process it. */
   async process(): Promise<void> {
     const { clients, own } = this;
     await clients.order(own);
@@ -73,10 +73,10 @@ class Play extends BackedUpSite {
     for (const job of JOBS) await clients.copy(job, own);
   }
 
-  /** In the next round, the planner waits before each step for `work`. Resolves when its moment is written. */
+  /** Runs `work` before each planner step of the next backup cycle. Resolves when the restore point is written. */
   async slowRound(work: (step: number) => Promise<unknown>): Promise<void> {
     await this.awaitRestorePoint();
-    // It tells the nodes when a round begins.
+    // The planner notifies the nodes when a cycle starts.
     let step: number | null = null;
     this.onStep = ({ kind }) => {
       if (kind === "deferDeletes") step = 0;
@@ -90,13 +90,13 @@ class Play extends BackedUpSite {
     return this.history.truth.state.partitions.get(name)!.segments;
   }
 
-  /** Restores each moment that the bucket has now. */
+  /** Restores every restore point that is currently in the bucket. */
   async restoreEach(options: RestoreOptions = {}): Promise<void> {
     const times = this.bucket.names().flatMap((name) => parseRestorePointName(name)?.timeMs ?? []);
     for (const timeMs of times) assert.ok(await this.restore({ ...options, at: () => timeMs }));
   }
 
-  /** Node 1 can't reach the others, and they can't reach it. */
+  /** Isolates node 1 from the other nodes in both directions. */
   isolateFirst(): void {
     for (const other of ["n2", "n3"]) {
       this.network.cut("n1", other);
@@ -112,27 +112,31 @@ function test(name: string, setting: Setting, play: (site: Play) => Promise<void
       await site.begin({ hasLocalRetention: false, leaders: { all: 2 }, ...setting });
       await play(site);
     } catch (error) {
-      if (!(error instanceof BrokenPromiseError)) throw error;
+      if (!(error instanceof GuaranteeViolationError)) throw error;
     }
     site.end();
     assert.ok(site.problems.length === 0, site.problems.join("\n"));
   });
 }
 
-test("Rule 1: a recovery waits for a second replica, whatever the bucket has", {}, async (site) => {
-  await site.order(1);
-  await site.awaitRestorePoint();
-  site.bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
-  site.onMessage = (method, _, to) => method !== (to.nodeId === 1 ? "replicate" : "fence");
-  await site.order(1);
-  site.machines[1]!.kill();
-  await site.wait(2500);
-  site.onMessage = () => true;
-  await site.order(1);
-  await site.checkOwnMessages();
-});
+test(
+  "Rule 1: segment recovery waits for a second replica, regardless of the bucket's content",
+  {},
+  async (site) => {
+    await site.order(1);
+    await site.awaitRestorePoint();
+    site.bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
+    site.onMessage = (method, _, to) => method !== (to.nodeId === 1 ? "replicate" : "fence");
+    await site.order(1);
+    site.machines[1]!.kill();
+    await site.wait(2500);
+    site.onMessage = () => true;
+    await site.order(1);
+    await site.checkOwnMessages();
+  },
+);
 
-test("Rule 2: what only the leader has is in no moment", {}, async (site) => {
+test("Rule 2: uncommitted messages are in no restore point", {}, async (site) => {
   const append = (writer: string) => site.clients.append(OUTPUTS, [{ writer }], site.own);
   await site.awaitRestorePoint();
   site.onMessage = (method) => method !== "replicate";
@@ -146,7 +150,7 @@ test("Rule 2: what only the leader has is in no moment", {}, async (site) => {
 
 for (const fate of ["refused", "cut"] as const) {
   test(
-    `Rules 3, 6 and M4: an upload that is ${fate} is repeated, before any moment`,
+    `Rules 3, 6 and M4: an upload with the fault ${fate} is retried before any restore point is written`,
     {},
     async (site) => {
       await site.order(1);
@@ -164,7 +168,7 @@ for (const fate of ["refused", "cut"] as const) {
   );
 }
 
-test("Rule 4: a segment whose object has expired stays on the disks", {}, async (site) => {
+test("Rule 4: a segment whose object has expired is not offloaded", {}, async (site) => {
   await site.order(14);
   await site.until("it is stored", () => site.segmentsOf(ORDERS)[0]!.stored !== null);
   site.vanish(site.bucket.names(`${site.folder}/segments/${ORDERS}~`)[0]!);
@@ -177,7 +181,7 @@ test("Rule 4: a segment whose object has expired stays on the disks", {}, async 
 });
 
 test(
-  "Rule 5: the next leader begins without the bucket",
+  "Rule 5: a new leader starts without the bucket",
   { hasLocalRetention: true },
   async (site) => {
     await site.order(1);
@@ -193,7 +197,7 @@ test(
 );
 
 test(
-  "Rule 6: what a copy of the cluster has uploaded is neither used nor replaced",
+  "Rule 6: objects that a clone has uploaded are neither used nor overwritten",
   {},
   async (site) => {
     const copy = new Play({});
@@ -210,7 +214,7 @@ test(
   },
 );
 
-test("Rule 7 and M6: a sweep leaves what any moment needs", {
+test("Rule 7 and M6: a sweep retains every object that a restore point needs", {
   bounds: SWEEPS,
   hasLocalRetention: true,
 }, async (site) => {
@@ -219,7 +223,7 @@ test("Rule 7 and M6: a sweep leaves what any moment needs", {
   await site.times(8, (random) => site.clients.writeBrief(random));
   await site.awaitRestorePoint();
   await site.awaitObject("/sweeps/");
-  // These pieces never get an object of their segment.
+  // These chunks never get a segment object.
   site.bucket.intercept = ({ kind, name }) =>
     kind === "put" && name.includes(`/segments/${TABLE}~`) && name.endsWith("-0")
       ? "refused"
@@ -233,7 +237,7 @@ test("Rule 7 and M6: a sweep leaves what any moment needs", {
 });
 
 test(
-  "Rule 7: the tail of a deleted topic stays for its restore points",
+  "Rule 7: the tail of a deleted topic is retained for its restore points",
   { bounds: SWEEPS },
   async (site) => {
     await site.wait(1500);
@@ -248,7 +252,7 @@ test(
 );
 
 test(
-  "Rule 8 and M9: clients go on in a cluster with a folder and epochs of its own",
+  "Rule 8 and M9: clients resume in a restored cluster that has its own prefix and epochs",
   {},
   async (site) => {
     await site.times(2, () => site.process());
@@ -266,42 +270,46 @@ test(
   },
 );
 
-test("Rule 9: a compacted log is uploaded, though the one before it was", {}, async (site) => {
-  await site.settle(
-    "a change",
-    site.broker.changeSettings(TABLE, { "min.compaction.lag.ms": "1500" }),
-  );
-  await site.times(12, (random) => site.clients.writeKeys(random));
-  await site.until("it is stored", () => site.segmentsOf(TABLE)[0]!.stored !== null);
-  assert.equal(site.segmentsOf(TABLE)[0]!.generation, 0);
-  await site.until("it is compacted", () => site.segmentsOf(TABLE)[0]!.generation > 0);
-  await site.awaitRestorePoint();
-  await site.restore();
-});
+test(
+  "Rule 9: a compacted segment is uploaded even if its previous generation was",
+  {},
+  async (site) => {
+    await site.settle(
+      "a change",
+      site.broker.changeSettings(TABLE, { "min.compaction.lag.ms": "1500" }),
+    );
+    await site.times(12, (random) => site.clients.writeKeys(random));
+    await site.until("it is stored", () => site.segmentsOf(TABLE)[0]!.stored !== null);
+    assert.equal(site.segmentsOf(TABLE)[0]!.generation, 0);
+    await site.until("it is compacted", () => site.segmentsOf(TABLE)[0]!.generation > 0);
+    await site.awaitRestorePoint();
+    await site.restore();
+  },
+);
 
-test("Rule 10: a position comes back inside a partition that was silent", {
+test("Rule 10: a restored offset stays within a partition that was unresponsive", {
   bounds: { silentMs: 500 },
   leaders: { all: 1, [ORDERS]: 2 },
 }, async (site) => {
   await site.times(1, () => site.process());
   await site.awaitRestorePoint();
-  site.onStep = ({ to }) => to === 2 ? Promise.reject(new Error("no answer")) : undefined;
+  site.onStep = ({ to }) => to === 2 ? Promise.reject(new Error("no response")) : undefined;
   await site.times(1, () => site.process());
   const { timeMs } = parseRestorePointName(await site.awaitObject("-partial"))!;
   await site.restore({ at: () => timeMs });
   assert.equal(site.restores.partial, 1);
 });
 
-test("M1 and M3: clients work between all questions of a round", {}, async (site) => {
+test("M1 and M3: clients make progress between all RPCs of a backup cycle", {}, async (site) => {
   await site.times(1, () => site.process());
   await site.slowRound(() => site.process());
   await site.restore();
 });
 
-test("M1: a queue is older than what its workers have written", {
+test("M1: a queue's restored state is older than the output of its workers", {
   leaders: { all: 1, [ORDERS]: 2 },
 }, async (site) => {
-  // In step 3, node 1 has answered for the outputs when node 2 is asked for the queue.
+  // In step 3, node 1 has already reported the outputs when node 2 is queried for the queue.
   const work = () => site.clients.order(site.own).then(() => site.clients.work(site.own));
   site.onStep = ({ kind }) => kind === "ends" ? work() : undefined;
   await site.awaitRestorePoint();
@@ -310,7 +318,7 @@ test("M1: a queue is older than what its workers have written", {
 });
 
 test(
-  "M2: a leader that was deposed gives no answer for a moment",
+  "M2: a deposed leader reports no offsets for a restore point",
   { leaders: { all: 1 } },
   async (site) => {
     await site.awaitRestorePoint();
@@ -332,7 +340,8 @@ test(
     await site.wait(10);
     resume(undefined);
     site.machines[0]!.resume();
-    // It has asked itself by now. Its claim needs the others, and its next round would hide the wrong moment.
+    // It has queried itself by now. Its claim needs the other nodes, and its next cycle would mask the invalid restore
+    // point.
     await site.wait(10);
     let moments = 0;
     site.bucket.intercept = ({ from, kind, name }) => {
@@ -358,13 +367,13 @@ test("M3: a commit after step 2 has reached only one of its partitions", {
   await site.restore();
 });
 
-test("M3: what is open is ended as the coordinator has decided", {
+test("M3: open transactions are completed according to the coordinator's decision", {
   leaders: { all: 2, [INTERNAL_OFFSETS_TOPIC]: 1 },
 }, async (site) => {
   await site.order(1);
   await site.times(1, (random) => site.clients.copy(JOBS[0], random));
   await site.order(1);
-  // Job b is undecided. Job a is committed, and no partition has heard of that.
+  // The transaction of job b is open. That of job a is committed, but no partition has its marker yet.
   site.clients.copy(JOBS[1], site.own, () => new Promise(() => {}));
   await site.wait(100);
   site.onMessage = (method) => method !== "endTransactions";
@@ -374,7 +383,7 @@ test("M3: what is open is ended as the coordinator has decided", {
 });
 
 test(
-  "M5: a planner that stood still leaves no moment whose segments are gone",
+  "M5: a paused planner writes no restore point whose segments are deleted",
   { bounds: SWEEPS },
   async (site) => {
     const { promise: resumed, resolve: resume } = Promise.withResolvers<undefined>();
@@ -387,7 +396,7 @@ test(
       site.machines[0]!.pause();
       return resumed;
     };
-    await site.until("a moment is on its way", () => isHeld);
+    await site.until("a restore point is in flight", () => isHeld);
     await site.settle("a deletion", site.insist(site.own, (broker) => broker.deleteTopic(BRIEF)));
     for (let sweeps = 0; sweeps < 4; sweeps++) await site.awaitObject("/sweeps/");
     resume(undefined);
@@ -397,14 +406,14 @@ test(
   },
 );
 
-test("M6: compaction replaces a position between step 2 and step 3", {}, async (site) => {
+test("M6: compaction replaces a committed offset between step 2 and step 3", {}, async (site) => {
   const step = async () => {
     await site.clients.order(site.own);
     await site.clients.bill(site.own);
   };
   await site.times(2, step);
   await site.slowRound(async (number) => {
-    // Positions are in a sealed segment when the topic of cursors answers.
+    // The committed offsets are in a sealed segment when the offsets topic is surveyed.
     if (number === 1) await site.process();
     while (number === 1 && site.segmentsOf(INTERNAL_OFFSETS_TOPIC).length === 1) await step();
     while (number === 3 && site.segmentsOf(INTERNAL_OFFSETS_TOPIC)[0]!.generation === 0) {
@@ -419,7 +428,7 @@ test("M6: compaction replaces a position between step 2 and step 3", {}, async (
 });
 
 test(
-  "M7: a time is the bucket's, whatever the nodes' clocks say",
+  "M7: restore points use the object store's clock, regardless of the nodes' clocks",
   { dateErrorMs: -300_000 },
   async (site) => {
     await site.awaitObject("/restore-points/");
@@ -429,27 +438,31 @@ test(
   },
 );
 
-test("After a failed moment the next is later, though the clock is not", {}, async (site) => {
-  await site.awaitRestorePoint();
-  site.bucket.dateStepMs = 60_000;
-  const timesMs: number[] = [];
-  site.bucket.intercept = ({ kind, name }) => {
-    const moment = kind === "put" ? parseRestorePointName(name) : null;
-    return moment !== null && timesMs.push(moment.timeMs) === 1 ? "late" : undefined;
-  };
-  await site.order(1);
-  await site.until("the next one is sent", () => timesMs.length > 1);
-  assert.ok(timesMs[1]! > timesMs[0]!, "the failed one could count as the newest");
-});
+test(
+  "After a failed restore point, the next one has a later timestamp even if the clock has not advanced",
+  {},
+  async (site) => {
+    await site.awaitRestorePoint();
+    site.bucket.dateStepMs = 60_000;
+    const timesMs: number[] = [];
+    site.bucket.intercept = ({ kind, name }) => {
+      const moment = kind === "put" ? parseRestorePointName(name) : null;
+      return moment !== null && timesMs.push(moment.timeMs) === 1 ? "late" : undefined;
+    };
+    await site.order(1);
+    await site.until("the next one is sent", () => timesMs.length > 1);
+    assert.ok(timesMs[1]! > timesMs[0]!, "the failed one could count as the newest");
+  },
+);
 
-test("M8: what comes back after eight days is not deleted for its age", {}, async (site) => {
+test("M8: data that is restored after eight days does not expire immediately", {}, async (site) => {
   await site.times(6, () => site.process());
   await site.awaitRestorePoint();
   await site.restore({
     laterMs: 8 * DAY_MS,
     use: async (restored, seen) => {
       await restored.wait(2000);
-      const later = await look(restored, site.history, { isQueueAsked: false });
+      const later = await observeCluster(restored, site.history, { readsQueue: false });
       for (const problem of checkSame(seen, later)) restored.fail(problem);
     },
   });
@@ -457,7 +470,7 @@ test("M8: what comes back after eight days is not deleted for its age", {}, asyn
 });
 
 test(
-  "A hole with an abort: committed reads before it fail for good, and say so",
+  "A hole that contains an abort: earlier read_committed reads fail permanently, with a clear error",
   {},
   async (site) => {
     const { broker: { transactionCalls }, clients } = site;

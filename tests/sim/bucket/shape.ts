@@ -1,6 +1,7 @@
 /**
- * What a seed decides about a cluster with a bucket. A minute between two rounds is a fraction of a second here, and so are the
- * hour of a round, the day between two sweeps and the week of the backup.
+ * Derives the configuration of a cluster with a bucket from the seed. All backup intervals are scaled down to fractions
+ * of a second: the minute between cycles, the one-hour cycle timeout, the day between sweeps, and the week of
+ * retention.
  *
  * @module
  */
@@ -12,25 +13,25 @@ import type { SeededRandom } from "../world/mod.ts";
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** `restores`: how many there are at random times, besides the last one. */
+/** The scenarios with a bucket. `restores` is the number of restores at random times, besides the final one. */
 export const BUCKET_SCENARIOS = {
-  /** The restored cluster has three nodes, and is restored in its turn. */
+  /** The restored cluster has three nodes, and is itself restored. */
   bucket: { faultPhaseMs: 8000, restores: 6, isBrief: false },
-  /** Short, so that thousands can be run. */
+  /** A short variant, for runs of thousands of seeds. */
   briefBucket: { faultPhaseMs: 1500, restores: 1, isBrief: true },
-  /** Brief, too, with added nodes and much background work (`aging.ts`). */
+  /** A short variant with added nodes and heavy background work (`aging.ts`). */
   aging: { faultPhaseMs: 1300, restores: 1, isBrief: true },
 } as const;
 
 /** One of {@link BUCKET_SCENARIOS}. */
 export type BucketScenarioName = keyof typeof BUCKET_SCENARIOS;
 
-/** Whether it is one of them. */
+/** Whether a scenario is one of {@link BUCKET_SCENARIOS}. */
 export function isBucketScenario(name: string): name is BucketScenarioName {
   return name in BUCKET_SCENARIOS;
 }
 
-/** Draws the cluster and the faults of its nodes. */
+/** Generates a random cluster configuration, including node faults. */
 export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioName): Shape {
   const { faultPhaseMs, isBrief } = BUCKET_SCENARIOS[scenario];
   const drawn = drawShape(random, { scenario: "briefTransactions" });
@@ -61,7 +62,7 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
   return scenario === "aging" ? withAging(shape, random) : shape;
 }
 
-/** Adds nodes, and makes moves, folds and checkpoints frequent. The clients are slower, so that a seed stays cheap. */
+/** Adds nodes, and makes moves, folds and checkpoints frequent. Slows the clients down to keep a seed cheap. */
 function withAging(shape: Shape, random: SeededRandom): Shape {
   const lateNodes = random.pick([1, 1, 1, 1, 1, 2]);
   const journalBytes = random.pick([4, 8, 16]) * KIB;

@@ -1,5 +1,5 @@
 /**
- * A simulated cluster with a bucket, in a world of its own: the first one, or one that is restored from its bucket.
+ * A simulated cluster with a bucket, in its own `World`: either the source cluster or one restored from its bucket.
  *
  * @module
  */
@@ -26,16 +26,16 @@ import {
   SimStalledError,
 } from "../world/mod.ts";
 
-/** Without faults, a step takes no longer in simulated time. */
+/** Timeout of a step without faults, in simulated milliseconds. */
 const STEP_MS_MAX = 60_000;
 const RESPONSE_MS_MAX = 1500;
 const RETRY_MS = 40;
 const POLL_MS = 100;
 const STEPS_MAX = 5_000_000;
 
-/** A promise is broken. The simulation ends. */
-export class BrokenPromiseError extends Error {
-  override readonly name = "BrokenPromiseError";
+/** A guarantee was violated. Ends the simulation. */
+export class GuaranteeViolationError extends Error {
+  override readonly name = "GuaranteeViolationError";
 }
 
 /** See {@link Site}. */
@@ -43,16 +43,18 @@ export interface SiteOptions extends Partial<Pick<MachineEnvironment, "onAppend"
   readonly random: SeededRandom;
   readonly shape: Shape;
   readonly onLine?: ((line: string) => void) | undefined;
-  /** This one has the other's clock and bucket, and a network of its own. The bucket sees its nodes as `clone n1`. */
+  /**
+   * Shares the given site's clock and bucket, but not its network. The bucket identifies its nodes as `clone n1` etc.
+   */
   readonly cloneOf?: Site;
 }
 
-/** Whether the bytes have this text, in UTF-8. */
+/** Whether the bytes contain the string in UTF-8. */
 export function hasText(bytes: Uint8Array, text: string): boolean {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(text);
 }
 
-/** Its machines are not started yet. */
+/** Owns the machines, network and bucket of one cluster. The constructor does not start the machines. */
 export class Site {
   readonly clock: SimClock;
   readonly network: SimNetwork;
@@ -62,10 +64,10 @@ export class Site {
   readonly shape: Shape;
   readonly transcript: Transcript;
   readonly problems: string[] = [];
-  /** Called before a node sends a request to another one. Returns whether it arrives. */
+  /** Called before a node sends a request to another node. Returns whether the request is delivered. */
   onMessage: (method: MethodName, from: Machine, to: Machine) => boolean = () => true;
 
-  /** Called when the backup at a node is about to do something. It waits for a promise, and fails if that does. */
+  /** Called before each backup step on a node. The step waits for the returned promise, and fails if it rejects. */
   onStep: StepListener = () => {};
   readonly #givenUp: Set<() => boolean> = new Set();
 
@@ -114,12 +116,12 @@ export class Site {
     return passing.length === frames.length ? bytes : joinFrames(passing);
   }
 
-  /** Of any node that runs. */
+  /** The broker of any running node. */
   get broker(): ClusterBroker {
     return this.#running.broker as ClusterBroker;
   }
 
-  /** As any node that runs knows it. */
+  /** The metadata of any running node. */
   get metadata(): MetadataState {
     return this.#running.inspect().metadata;
   }
@@ -143,7 +145,7 @@ export class Site {
     );
   }
 
-  /** Copies all drives at one instant, as disk snapshots do. The result writes the copies to a site's drives. */
+  /** Snapshots all drives atomically. Returns a function that writes the snapshots to a site's drives. */
   copyDrives(): (to: Site) => void {
     const copies = this.machines.map(({ drive }) =>
       drive.names().map((name) => [name, drive.copyFile(name)] as const)
@@ -156,7 +158,7 @@ export class Site {
     };
   }
 
-  /** The files and objects that have this text. */
+  /** Returns the files and objects that contain the string. */
   search(text: string): string[] {
     const files = this.machines.flatMap(({ drive, host }) =>
       drive.names().filter((name) => hasText(drive.copyFile(name), text)).map((name) =>
@@ -167,7 +169,7 @@ export class Site {
     return [...files, ...objects.map(([name]) => name)];
   }
 
-  /** What `check` says of the backup, without its notes. */
+  /** Returns the backup problems that `check` reports, excluding notes. */
   backupProblems(): string[] {
     const metrics = this.machines.flatMap(({ node, nodeId: id }) => {
       if (node === null) return [];
@@ -177,7 +179,7 @@ export class Site {
     return backupProblems(metrics).filter(({ severity }) => severity !== "note").map(problemLine);
   }
 
-  /** As any node that runs knows it. */
+  /** The backup status according to any running node. */
   get backup(): BackupStatus {
     return this.#running.inspect().backup!;
   }
@@ -186,7 +188,7 @@ export class Site {
     for (const machine of this.machines) machine.kill();
   }
 
-  /** Calls the broker of any node, as HTTP does. Rejects if none runs there, or if no answer comes in time. */
+  /** Calls the broker of a random node, as an HTTP handler does. Rejects if the node is down or the call times out. */
   async call<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
     const machine = random.pick(this.machines), { host, isPaused, node } = machine;
     if (node === null || isPaused) throw new Error(`${host} doesn't run`);
@@ -198,15 +200,15 @@ export class Site {
     const isOpen = () => machine.node === node;
     this.#givenUp.add(isOpen);
     ended.then(() => this.#givenUp.delete(isOpen));
-    throw new Error(`${host} doesn't answer`);
+    throw new Error(`${host} doesn't response`);
   }
 
-  /** Waits until no node works on a call that its client has given up. Such a call may still append, or delete a topic. */
-  awaitGivenUpCalls(): Promise<void> {
+  /** Waits for all calls that their clients have abandoned. Such a call may still append, or delete a topic. */
+  awaitAbandonedCalls(): Promise<void> {
     return this.until("all calls end", () => !this.#givenUp.values().some((isOpen) => isOpen()));
   }
 
-  /** Calls until a node answers. */
+  /** Retries a call until a node responds. */
   async insist<T>(random: SeededRandom, call: (broker: ClusterBroker) => Promise<T>): Promise<T> {
     for (;; await sleep(this.clock, RETRY_MS)) {
       try {
@@ -217,7 +219,7 @@ export class Site {
     }
   }
 
-  /** Lets time pass until `condition` holds. @throws {BrokenPromiseError} if it doesn't, or if anything fails meanwhile. */
+  /** Advances time until `condition` holds. @throws {GuaranteeViolationError} on a timeout or any other failure. */
   async until(what: string | (() => string), condition: () => boolean): Promise<void> {
     const { clock, problems } = this;
     try {
@@ -226,10 +228,10 @@ export class Site {
       if (!(error instanceof SimStalledError)) throw error;
       this.fail(`not in time: ${typeof what === "string" ? what : what()} (${error.message})`);
     }
-    if (problems.length > 0) throw new BrokenPromiseError(problems.join("\n"));
+    if (problems.length > 0) throw new GuaranteeViolationError(problems.join("\n"));
   }
 
-  /** Like `until`, for a condition that is too expensive for each step of the simulation. */
+  /** Like `until`, for a condition that is too expensive to evaluate after each event. */
   poll(what: string | (() => string), condition: () => boolean): Promise<void> {
     let dueMs = 0;
     return this.until(what, () => {
@@ -239,7 +241,7 @@ export class Site {
     });
   }
 
-  /** Like `until`, until `work` is done. */
+  /** Advances time until `work` completes. Throws like `until`. */
   async settle<T>(what: string, work: Promise<T>): Promise<T> {
     let isDone = false;
     work.finally(() => isDone = true).catch(() => {});
@@ -247,7 +249,7 @@ export class Site {
     return await work;
   }
 
-  /** Lets so many milliseconds pass. */
+  /** Advances time by the given number of milliseconds. */
   wait(ms: number): Promise<void> {
     return this.settle("time passes", sleep(this.clock, ms));
   }

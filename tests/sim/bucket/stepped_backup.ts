@@ -1,6 +1,6 @@
 /**
- * The backup of a node whose steps a simulation can delay. On a fast network a round asks all its questions within a
- * millisecond, and clients hardly ever get anything done in between.
+ * A backup whose steps the simulation can delay. On a fast network, a backup cycle sends all its RPCs within a
+ * millisecond, so client operations would rarely interleave with them.
  *
  * @module
  */
@@ -9,9 +9,9 @@ import { BACKUP_RPC } from "../../../server/features/backup/backup_calls.ts";
 import { Backup, type BackupParts } from "../../../server/features/backup/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 
-/** What the backup is about to do. */
+/** The next step of the backup. */
 export interface Step {
-  /** `refresh`: it reads metadata with a confirmation. Others are calls to the node `to` (`backup_calls.ts`). */
+  /** `refresh` is a linearizable metadata read. The others are RPCs to the node `to` (`backup_calls.ts`). */
   readonly kind: "refresh" | keyof typeof BACKUP_RPC;
   readonly from: number;
   readonly to: number | null;
@@ -20,7 +20,7 @@ export interface Step {
 /** See {@link steppedBackup}. */
 export type StepListener = (step: Step) => Promise<unknown> | void;
 
-/** Returns the class. Each step waits for what `onStep` returns. */
+/** Returns a backup class whose steps each wait for the result of `onStep`. */
 export function steppedBackup(onStep: StepListener): typeof Backup {
   return class extends Backup {
     constructor(parts: BackupParts) {
@@ -51,7 +51,7 @@ export function steppedBackup(onStep: StepListener): typeof Backup {
   };
 }
 
-/** A process that was killed or paused meanwhile doesn't go on. */
+/** Resumes through the process's own clock, so that a killed or paused process doesn't continue. */
 function turnOf(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve));
 }

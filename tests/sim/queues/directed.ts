@@ -1,5 +1,5 @@
 /**
- * What the tests of one situation of queues share.
+ * Shared helpers for the directed queue tests.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import type { Shape } from "../shape.ts";
 
 /** The queue of these tests. */
 export const QUEUE = { queue: "q", topic: "t" };
-/** How long a fetch of {@link shareMember} waits, milliseconds. */
+/** Maximum wait of a {@link shareMember} fetch, in milliseconds. */
 export const SHARE_WAIT_MS = 500;
 const HOUR_MS = 3_600_000;
 const ENCODER = new TextEncoder();
@@ -32,7 +32,7 @@ interface Produced {
   readonly timestampMs?: number;
 }
 
-/** A cluster with the topic `t`, and workers that use the brokers' own calls. */
+/** Starts a cluster with the topic `t`, and returns workers that call the brokers directly. */
 // deno-lint-ignore explicit-module-boundary-types -- the type would repeat each call
 export async function setUp(seed: string, settings = "", shape: Partial<Shape> = {}) {
   const { nodes = 3 } = shape;
@@ -57,7 +57,7 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     ...cluster,
     call,
     partition,
-    /** Appends one message as a Kafka producer does: no header is validated. */
+    /** Appends one message as a Kafka producer does, without header validation. */
     produce: ({ headers = {}, timestampMs = clock.wallMs() }: Produced, name = "t") => {
       const writer = new BatchWriter(), value = ENCODER.encode("job");
       const encoded = Object.entries(headers)
@@ -68,15 +68,15 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     },
     leader: () => machines[openSegmentOf(partition()).leader - 1]!,
     wait: (ms: number) => clock.settle(sleep(clock, ms)),
-    /** Each has a key of its own, unless one is given. */
+    /** Appends messages. Each gets a unique key unless one is specified. */
     put: async (count: number, key?: string) => {
       for (let left = count; left > 0; left--) await append([0], key);
     },
-    /** One batch of messages that are due after these times, milliseconds. */
+    /** Appends one batch of messages with the given delays, in milliseconds. */
     delay: (...delaysMs: number[]) => append(delaysMs),
-    /** Returns the offsets. */
+    /** Acquires messages, and returns their offsets. */
     take: async (holder: string, count = 100, queue = "q", waitMs = 0) => {
-      const taken = await call(({ queues }) =>
+      const acquired = await call(({ queues }) =>
         queues.take({
           queue,
           topics: [{ topic: "t", partitions: null }],
@@ -90,7 +90,7 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
           signals: [],
         })
       );
-      return taken.flatMap(({ spans }) => spans)
+      return acquired.flatMap(({ spans }) => spans)
         .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
     },
     say: async (
@@ -111,7 +111,10 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
   };
 }
 
-/** Connects a member of the share group `q`. The result fetches from partition 0 of `t`, and returns its part of the response. */
+/**
+ * Connects a member of the share group `q`. Returns a function that fetches from partition 0 of `t`, and returns that
+ * partition's response.
+ */
 // deno-lint-ignore explicit-module-boundary-types -- the type would repeat the response's schema
 export async function shareMember(
   cluster: Pick<Awaited<ReturnType<typeof setUp>>, "call" | "clock" | "network">,

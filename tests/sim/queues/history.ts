@@ -1,46 +1,46 @@
 /**
- * What the workers of a queue were told, and what must hold for it. Times are the simulation's own.
+ * Records the deliveries to a queue's workers, and checks the queue's invariants. Times are simulated milliseconds.
  *
  * @module
  */
 
-/** Clocks of nodes run a little faster or slower than the true one: by this part, and so many milliseconds. */
+/** Maximum clock drift of a node: a fraction of the elapsed time, plus a constant in milliseconds. */
 const DRIFT = 0.05;
 const DRIFT_MS = 50;
-/** A leader may go on for so long after the cluster has replaced it, milliseconds. */
+/** Maximum time that a deposed leader may continue to serve, in milliseconds. */
 const OLD_LEADER_MS = 3000;
 
-/** One time that a worker has got a message. */
+/** One delivery of a message to a worker. */
 export interface Delivery {
   readonly partition: number;
   readonly offset: number;
   readonly attempt: number;
-  /** When the worker asked, and when it got the answer. */
+  /** The times of the request and of the response. */
   readonly askedMs: number;
   readonly gotMs: number;
-  /** Until then nobody else may get it. */
+  /** No other worker may acquire the message before this time. */
   heldUntilMs: number;
 }
 
 interface Job {
-  /** Its producer was told that it is stored. */
+  /** Whether the producer received an acknowledgement. */
   isStored: boolean;
-  /** Workers that ask after `sinceMs` may not get it before `dueMs`. */
+  /** A request that is sent after `sinceMs` must not acquire the message before `dueMs`. */
   readonly promises: { sinceMs: number; dueMs: number; why: string }[];
   mayBeAccepted: boolean;
   readonly deliveries: Delivery[];
 }
 
-/** The end of a time that a node measures, at the earliest. */
+/** Returns the earliest time at which an interval can end on a node with a drifting clock. */
 export function earliestEnd(startMs: number, lengthMs: number): number {
   return startMs + (1 - DRIFT) * lengthMs - DRIFT_MS;
 }
 
-/** One per simulation. */
+/** The queue history of one simulation. `QueueLoad` writes to it. */
 export class QueueHistory {
   accepted = 0;
   readonly #jobs: Map<string, Job> = new Map();
-  /** When a partition got another leader, or was recovered. */
+  /** The times of each partition's leader changes and recoveries. */
   readonly #changes: { partition: number; atMs: number }[] = [];
   readonly #onFailure: (message: string) => void;
 
@@ -64,7 +64,7 @@ export class QueueHistory {
     this.#changes.push({ partition, atMs });
   }
 
-  /** `dueMs`: what its header says. */
+  /** Records a delivery. `dueMs` is the due time from the message's header. */
   delivered(delivery: Delivery, dueMs: number): void {
     const { askedMs, attempt, gotMs, offset, partition } = delivery;
     const job = this.#job(delivery);
@@ -77,24 +77,24 @@ export class QueueHistory {
     this.#onFailure(`job ${partition}:${offset} comes as attempt ${attempt}, but ${broken.why}`);
   }
 
-  /** The worker is about to say so. */
+  /** Records that the worker is about to accept the message. */
   accepting(delivery: Delivery): void {
     this.#job(delivery).mayBeAccepted = true;
   }
 
-  /** The worker was told that it is done. */
+  /** Records that the accept was confirmed. */
   wasAccepted(delivery: Delivery, sinceMs: number): void {
     this.accepted++;
     this.#job(delivery).promises.push({ sinceMs, dueMs: Infinity, why: "it was accepted" });
   }
 
-  /** The same for a release that isn't the last. */
+  /** Records a confirmed release of a message that has attempts left. */
   wasReleased(delivery: Delivery, promise: { sinceMs: number; dueMs: number }): void {
     const why = `attempt ${delivery.attempt} was released until ${promise.dueMs.toFixed(0)} ms`;
     this.#job(delivery).promises.push({ ...promise, why });
   }
 
-  /** Call it when the queue is empty, and all its dead letters were sent back. Returns the problems. */
+  /** Returns the violations. Call it when the queue is empty and all dead letters are redriven. */
   check(): string[] {
     const problems: string[] = [];
     for (const [key, { deliveries, isStored, mayBeAccepted }] of this.#jobs) {

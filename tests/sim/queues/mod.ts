@@ -1,6 +1,6 @@
 /**
- * The load of the scenario `queues`: workers that accept, release, return, reject, extend, hang and answer late, at any
- * node. An operator sends dead letters back. `history.ts` checks what they are told.
+ * The workload of the scenario `queues`. Workers accept, release, return and reject messages, renew leases, hang, and
+ * acknowledge late, on random nodes. An operator redrives dead letters. `history.ts` checks the results.
  *
  * @module
  */
@@ -22,11 +22,11 @@ import type { Transcript } from "../transcript.ts";
 import type { SeededRandom, SimClock } from "../world/mod.ts";
 import { type Delivery, earliestEnd, QueueHistory } from "./history.ts";
 
-/** After the faults, all jobs are done within this simulated time. */
+/** After the faults, all messages must be acknowledged within this simulated time. */
 export const JOBS_MS_MAX = 60_000;
 
 const WORK = { queue: "work", topic: "jobs" };
-/** Nobody uses this one after the start, while retention deletes its topic's segments. */
+/** This queue is unused after the start, while retention deletes its topic's segments. */
 const IDLE = { queue: "idle", topic: "passing" };
 const PARTITIONS = 2;
 const WORKERS = 5;
@@ -36,7 +36,7 @@ const PAUSE_MS = 100;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
-/** What the load needs. */
+/** Dependencies of {@link QueueLoad}. */
 export interface QueueLoadParts {
   readonly clock: SimClock;
   readonly machines: readonly Machine[];
@@ -45,15 +45,15 @@ export interface QueueLoadParts {
   readonly onFailure: (message: string) => void;
 }
 
-/** One per simulation. */
+/** Runs the producers, workers and operator of the queue workload in one simulation. */
 export class QueueLoad {
   readonly history: QueueHistory;
   readonly #parts: QueueLoadParts;
-  /** The date at the simulation's time 0. The scenario leaves the clocks alone. */
+  /** The wall-clock time at simulated time 0. The scenario injects no clock skew. */
   readonly #zeroMs: number;
   readonly #leaders: Map<string, number> = new Map();
   readonly #running: Promise<void>[] = [];
-  /** Of the last command that the cluster has applied. */
+  /** The index of the last command that the cluster has applied. */
   #index = 0;
   #isCalm = false;
   #isOver = false;
@@ -118,7 +118,7 @@ export class QueueLoad {
     );
   }
 
-  /** From here on no job is added, and workers accept all. */
+  /** Stops the producers, and makes the workers accept all messages. */
   calm(): void {
     this.#isCalm = true;
   }
@@ -138,7 +138,7 @@ export class QueueLoad {
     if (command.kind === "sealSegment") this.#leaders.set(command.partition, command.nextLeader);
   }
 
-  /** Calls any node that runs. `null`: it has failed, or hasn't answered in time. */
+  /** Calls a random running node. Returns `null` if the call fails or times out. */
   async #call<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T | null> {
     const { clock, machines } = this.#parts;
     const { isPaused, node } = random.pick(machines);
@@ -152,7 +152,7 @@ export class QueueLoad {
     return await withLimit(clock, RESPONSE_MS_MAX, made) ? await made : null;
   }
 
-  /** A message for each time at which it is due; 0: at once. Its value is that time. */
+  /** Produces one message per due time, where 0 means immediately. The value is the due time. */
   #batchOf(duesMs: readonly number[]): Uint8Array {
     const writer = new BatchWriter();
     for (const [offset, dueMs] of duesMs.entries()) {
@@ -187,10 +187,10 @@ export class QueueLoad {
     const askedMs = clock.nowMs(), holder = `${name} ${askedMs}`;
     const leaseMs = this.#isCalm ? 2000 : random.pick([150, 600, 2000]);
     const wanted = { ...wantedOf(WORK, holder), count: 1 + random.below(4), leaseMs };
-    const taken = await this.#call(random, ({ queues }) => queues.take(wanted));
+    const acquired = await this.#call(random, ({ queues }) => queues.take(wanted));
     const heldUntilMs = earliestEnd(askedMs, leaseMs);
     await Promise.all(
-      (taken ?? []).flatMap(messagesIn).map(async ({ dueMs, ...job }) => {
+      (acquired ?? []).flatMap(messagesIn).map(async ({ dueMs, ...job }) => {
         const delivery = { ...job, askedMs, gotMs: clock.nowMs(), heldUntilMs };
         transcript.add(
           name,
@@ -248,7 +248,7 @@ export class QueueLoad {
     if (await say("accept")) history.wasAccepted(delivery, clock.nowMs());
   }
 
-  /** After the faults: resolves when all jobs are done. Returns the problems. */
+  /** Waits after the faults until all messages are acknowledged. Returns the violations. */
   async finish(): Promise<string[]> {
     const { clock } = this.#parts, random = this.#parts.random.fork("checker");
     const reportOf = async (name: typeof WORK) => {
@@ -258,9 +258,9 @@ export class QueueLoad {
       }
     };
     for (;; await sleep(clock, PAUSE_MS)) {
-      const { deadLetters, delayed, dying, lost, taken, waiting } = await reportOf(WORK);
+      const { deadLetters, delayed, archiving, lost, acquired, waiting } = await reportOf(WORK);
       if (lost > 0) return [`${lost} jobs count as lost`];
-      if (waiting + taken + delayed + dying + deadLetters === 0) break;
+      if (waiting + acquired + delayed + archiving + deadLetters === 0) break;
     }
     this.#isOver = true;
     await Promise.all(this.#running);
@@ -284,10 +284,10 @@ function wantedOf({ queue, topic }: typeof WORK, holder: string) {
   };
 }
 
-function messagesIn(taken: Taken) {
-  return [...messagesOf(taken)].flatMap(({ offset, value }) => {
-    const span = taken.spans.find(({ end, first }) => first <= offset && offset < end);
+function messagesIn(acquired: Taken) {
+  return [...messagesOf(acquired)].flatMap(({ offset, value }) => {
+    const span = acquired.spans.find(({ end, first }) => first <= offset && offset < end);
     const dueMs = Number(DECODER.decode(value!));
-    return span ? [{ partition: taken.partition, offset, attempt: span.attempt, dueMs }] : [];
+    return span ? [{ partition: acquired.partition, offset, attempt: span.attempt, dueMs }] : [];
   });
 }

@@ -1,5 +1,5 @@
 /**
- * A share consumer that works like Java's: it has a session at each leader, and may fetch ahead of its application.
+ * A share consumer modelled on the Java client. It has a session with each leader, and may prefetch.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { QUEUE, type setUp } from "./directed.ts";
 const FETCH_WAIT_MS = 100;
 const ACCEPT = 1, RELEASE = 2;
 
-/** A job that the consumer has fetched. */
+/** A message that the consumer has fetched. */
 export interface ShareJob {
   readonly partition: number;
   readonly offset: number;
@@ -21,7 +21,7 @@ export interface ShareJob {
 
 type Cluster = Pick<Awaited<ReturnType<typeof setUp>>, "call" | "clock" | "machines" | "network">;
 
-/** The session at one node. It has one request in flight at a time. */
+/** The share session with one node. It has at most one request in flight. */
 interface Session {
   readonly kafka: SimKafkaClient;
   readonly partitions: readonly number[];
@@ -30,9 +30,9 @@ interface Session {
   isFetching: boolean;
 }
 
-/** One process of the group `q`, subscribed to `t`. */
+/** One member of the group `q`, subscribed to `t`. */
 export class ShareConsumer {
-  /** Fetched jobs that the application has not polled yet. */
+  /** Fetched messages that the application has not polled yet. */
   readonly #buffer: ShareJob[] = [];
   readonly #cluster: Cluster;
   readonly #names: { memberId: string; topicId: string };
@@ -64,12 +64,12 @@ export class ShareConsumer {
     return new ShareConsumer(cluster, { memberId, topicId, sessions });
   }
 
-  /** Number of nodes that it fetches from. */
+  /** Number of nodes that the consumer fetches from. */
   get nodes(): number {
     return this.#sessions.length;
   }
 
-  /** Fetches until it has jobs. Returns none after `timeoutMs`. */
+  /** Fetches until there are messages. Returns none after `timeoutMs`. */
   async poll(timeoutMs: number): Promise<ShareJob[]> {
     const { clock } = this.#cluster, untilMs = clock.nowMs() + timeoutMs;
     while (this.#buffer.length === 0 && clock.nowMs() < untilMs) {
@@ -83,7 +83,7 @@ export class ShareConsumer {
   prefetch(): void {
     for (const session of this.#sessions.filter(({ isFetching }) => !isFetching)) {
       session.isFetching = true;
-      // It fails if the process crashes meanwhile.
+      // The fetch fails if the process crashes in the meantime.
       session.lastRequest = session.lastRequest.then(() => this.#fetch(session)).catch(() => {});
     }
   }
@@ -110,12 +110,12 @@ export class ShareConsumer {
     session.isFetching = false;
   }
 
-  /** Returns whether the node has confirmed it. */
+  /** Accepts a message. Returns whether the node confirmed that. */
   accept(job: ShareJob): Promise<boolean> {
     return this.#acknowledge(job, ACCEPT);
   }
 
-  /** Returns whether the node has confirmed it. */
+  /** Releases a message. Returns whether the node confirmed that. */
   release(job: ShareJob): Promise<boolean> {
     return this.#acknowledge(job, RELEASE);
   }
@@ -138,7 +138,7 @@ export class ShareConsumer {
     return responses[0]?.partitions[0]?.errorCode === 0;
   }
 
-  /** Closes the connections, and not the sessions. */
+  /** Closes the connections without closing the sessions. */
   crash(): void {
     for (const { kafka } of this.#sessions) kafka.close();
   }

@@ -1,5 +1,5 @@
 /**
- * For tests of what queues store in the partition `t`.
+ * Helpers for tests of the queue state that is stored in the partition `t`.
  *
  * @module
  */
@@ -13,18 +13,18 @@ import { QUEUE, type setUp } from "./directed.ts";
 
 type Cluster = Awaited<ReturnType<typeof setUp>>;
 
-/** A holder whose name makes each extension of its lease a long record. */
+/** A lease holder with a long name, so that each lease renewal writes a large record. */
 export const LONG_HOLDER: string = "a".repeat(400);
 const MIB = 1024 * 1024;
 
-/** The first segment stays open. */
+/** Limits that keep the first segment open. */
 export const LONG_SEGMENTS: Partial<Shape> = {
   maxSegmentEntries: 1e6,
   maxSegmentBytes: 64 * MIB,
   storage: { extentBytesMin: MIB, fileBytesMin: 4 * MIB, zeroAheadBytes: 0 },
 };
 
-/** Payload bytes of the partition's logs at its leader, control records included. */
+/** Returns the payload bytes of the partition's logs on its leader, including control records. */
 export function storedBytesOf({ leader, partition }: Cluster): number {
   const { store } = leader().node!.inspect();
   return partition().segments.reduce(
@@ -33,7 +33,7 @@ export function storedBytesOf({ leader, partition }: Cluster): number {
   );
 }
 
-/** Extends the lease that {@link LONG_HOLDER} has on the offset, until the open segment has too many records of queues. */
+/** Renews the lease of {@link LONG_HOLDER} on the offset until the open segment has too many queue state records. */
 export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Promise<void> {
   const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
   const said = [

@@ -4,7 +4,7 @@
  * @module
  */
 
-// Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
+// Preloaded, because nodes import this on their first HTTP request, and simulated time would advance during the load.
 import "../../../server/protocols/http/http_server.ts";
 import { type Clock, type Job, WalrusClient } from "../../../client/mod.ts";
 import type { QueueDetails } from "../../../server/protocols/http/api.ts";
@@ -15,25 +15,25 @@ import { CLIENT_PORT } from "../machine.ts";
 /** The path of the queue `senders` on the topic `mails`. */
 export const PATH = "/v1/topics/mails/queues/senders";
 
-/** What a client has sent. */
+/** The requests that a client has sent. */
 export interface Traffic {
   connections: number;
-  /** The end of each POST's path, such as `accept`, with the query. */
+  /** The last path segment of each POST, such as `accept`, with the query string. */
   requests: string[];
-  /** The next such request breaks its connection, and never arrives. */
+  /** The next matching request is dropped, and its connection breaks. */
   toLose?: string;
 }
 
-/** A program with a client, on its own machine. */
+/** A worker process with a client, on its own machine. */
 export interface WorkerProcess {
   readonly host: string;
   readonly client: WalrusClient;
   readonly traffic: Traffic;
-  /** Ends it at once. Its timers don't fire any more. The result never resolves. */
+  /** Kills the process, so that its timers no longer fire. The returned promise never resolves. */
   crash(): Promise<never>;
 }
 
-/** The number that {@link workerCluster}'s `put` has given a job. */
+/** Returns the number that {@link workerCluster}'s `put` assigned to a job. */
 export function numberOf({ value }: Job): number {
   return Number(new TextDecoder().decode(value!));
 }
@@ -108,8 +108,10 @@ export async function workerCluster(
     put: (count: number, partition = 0) =>
       admin.produce(`mails/${partition}`, Array.from({ length: count }, () => `${jobs++}`)),
     numbers: async () => {
-      const { dead, retried, taken, waiting } = await run(admin.http<QueueDetails>(`GET ${PATH}`));
-      return { waiting, taken, retried, dead };
+      const { dead, retried, acquired, waiting } = await run(
+        admin.http<QueueDetails>(`GET ${PATH}`),
+      );
+      return { waiting, acquired, retried, dead };
     },
   };
 }

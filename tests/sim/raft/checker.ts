@@ -1,5 +1,5 @@
 /**
- * Checks Raft's invariants after every step (paper, figure 3; thesis §6.4 for reads). It sees the state of all cores.
+ * Checks the Raft invariants after every step (paper, figure 3; thesis §6.4 for reads), using the state of all cores.
  *
  * @module
  */
@@ -9,12 +9,12 @@ import type { Entry } from "../../../raft/entry.ts";
 import { quorumValue } from "../../../raft/quorum.ts";
 import type { ModelDisk } from "./durable_model.ts";
 
-/** An invariant of Raft is violated. */
+/** A Raft invariant is violated. */
 export class InvariantError extends Error {
   override readonly name = "InvariantError";
 }
 
-/** One node, as the checker sees it. `core` is `null` while the node is down. */
+/** The checker's view of one node. `core` is `null` while the node is down. */
 export interface Observed {
   readonly id: number;
   core: RaftCore | null;
@@ -40,17 +40,17 @@ interface Applied {
   readonly digest: number;
 }
 
-/** Extends a sequence's digest by one text. Different sequences practically always have different digests. */
+/** Extends a sequence's digest with one string. Collisions between different sequences are negligible. */
 export function chain(digest: number, text: string): number {
   let hash = digest ^ 0x9e3779b9;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   return (hash ^ (hash >>> 15)) >>> 0;
 }
 
-/** Remembers everything that must not change, and compares each step with it. */
+/** Records all state that must never change, and compares each step with it. */
 export class Checker {
   #leaders = new Map<number, number>();
-  /** All entries that ever were in any log, by index and then term. */
+  /** All entries that were ever in any log, by index and then term. */
   #entries = new Map<number, Map<number, Known>>();
   #committed: Committed[] = [{ term: 0, byTerm: 0 }];
   #applied: Applied[] = [{ term: 0, data: "", digest: 0 }];
@@ -60,7 +60,7 @@ export class Checker {
   #votes = new Map<string, number>();
   #keys = new Map<string, number>();
 
-  /** The largest index that any node knows to be committed. */
+  /** The highest commit index of any node. */
   get committed(): number {
     return this.#committed.length - 1;
   }

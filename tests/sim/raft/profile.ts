@@ -1,5 +1,5 @@
 /**
- * What differs from seed to seed: rates of faults and load, and the cores' limits.
+ * The parameters that vary by seed: fault and load rates, and the cores' limits.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * One simulated node: a core, its disk, and a state machine whose state is a digest of the applied entries. It does the
- * same as the driver in node.ts, but without promises.
+ * One simulated node: a core, its disk, and a state machine whose state is a digest of the applied entries. It mirrors
+ * the driver in node.ts, but without promises.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { Message, Ready } from "../../../raft/messages.ts";
 import { chain, type Checker, type Observed } from "./checker.ts";
 import { ModelDisk } from "./durable_model.ts";
 
-/** What a node needs from the simulation. */
+/** The simulation's interface for a node. */
 export interface SimWorld {
   readonly checker: Checker;
   readonly nodes: readonly SimNode[];
@@ -37,7 +37,7 @@ export class SimNode implements Observed {
   /** The process is suspended until this time. */
   pausedUntilMs = 0;
   tickMs = 10;
-  /** The longest duration of a write, in tenths of a millisecond. */
+  /** Maximum write latency, in tenths of a millisecond. */
   diskDelayTenths = 1;
   snapshotEvery = 20;
   #digest = 0;

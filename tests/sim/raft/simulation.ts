@@ -38,9 +38,9 @@ type Event =
 
 export interface SimOptions {
   seed: number | string;
-  /** Multiplies the duration of the phase with faults. Default: 1. */
+  /** Multiplies the duration of the fault phase. Default: 1. */
   scale?: number;
-  /** Gets a line for every event. */
+  /** Called with a line for every event. */
   onLine?: (line: string) => void;
 }
 
@@ -54,7 +54,7 @@ export interface SimResult {
   leaders: number;
   snapshotChunks: number;
   membershipChanges: number;
-  /** From the end of the faults until all members apply new commands. */
+  /** Time from the end of the faults until all members apply new commands. */
   recoveryMs: number;
 }
 
@@ -69,8 +69,8 @@ class Simulation implements SimWorld {
   readonly #queue = new EventQueue<Event>();
   readonly #faults: SeededRandom;
   readonly #signs: SeededRandom;
-  /** At each tick of a node. */
-  readonly #signPerMille: number;
+  /** Probability of a closed-port signal at each tick of a node, per mille. */
+  readonly #closedPortPerMille: number;
   readonly #net: SeededRandom;
   readonly #load: SeededRandom;
   readonly #disks: SeededRandom;
@@ -109,7 +109,7 @@ class Simulation implements SimWorld {
     this.#load = root.fork("load");
     this.#disks = root.fork("disks");
     this.#signs = new SeededRandom(`signs ${options.seed}`);
-    this.#signPerMille = this.#signs.pick([0, 0, 10, 100]);
+    this.#closedPortPerMille = this.#signs.pick([0, 0, 10, 100]);
     this.#onLine = options.onLine;
     this.#scale = options.scale ?? 1;
     const shape = root.fork("shape");
@@ -158,7 +158,7 @@ class Simulation implements SimWorld {
         if (this.#isPaused(event.node)) return this.#later(event.node, event);
         this.#queue.add(event.node.tickMs, event);
         event.node.core!.tick();
-        this.#maybeSign(event.node.core!);
+        this.#maybeSignalClosedPort(event.node.core!);
         return event.node.drain();
       case "deliver": {
         const node = this.nodes[event.message.to - 1]!;
@@ -194,7 +194,7 @@ class Simulation implements SimWorld {
     return node.pausedUntilMs > this.#queue.nowMs;
   }
 
-  /** Delays an event until the process continues. The order of events is kept. */
+  /** Delays an event until the process resumes. Preserves the order of events. */
   #later(node: SimNode, event: Event): void {
     this.#queue.add(node.pausedUntilMs - this.#queue.nowMs, event);
   }
@@ -205,7 +205,7 @@ class Simulation implements SimWorld {
     this.#queue.add(this.#faults.below(100) / 10, { type: "tick", node, life: node.life });
   }
 
-  // SimWorld, for the nodes.
+  // The SimWorld interface.
 
   send(message: Message): void {
     if (message.type === "SnapshotChunk") this.#result.snapshotChunks++;
@@ -268,7 +268,7 @@ class Simulation implements SimWorld {
     }
   }
 
-  /** A power loss right after a vote is another hard case. */
+  /** Injects a power loss right after a vote, which is another hard case. */
   #onVote(message: Message): void {
     if (this.#quiet || this.#faults.below(100) >= this.#profile.voterCrashPercent) return;
     const node = this.nodes[message.from - 1]!;
@@ -277,9 +277,11 @@ class Simulation implements SimWorld {
 
   // Faults.
 
-  /** A node takes its leader for dead, which mostly isn't. */
-  #maybeSign(core: RaftCore): void {
-    if (this.#quiet || core.leader === null || this.#signs.below(1000) >= this.#signPerMille) {
+  /** Signals to a node that its leader is down. The signal is usually false. */
+  #maybeSignalClosedPort(core: RaftCore): void {
+    if (
+      this.#quiet || core.leader === null || this.#signs.below(1000) >= this.#closedPortPerMille
+    ) {
       return;
     }
     if (core.clearLeader(core.leader) && this.#signs.below(2) === 0) core.campaign();
@@ -385,7 +387,7 @@ class Simulation implements SimWorld {
     if (node.core!.changeMembership(change).ok) this.#result.membershipChanges++;
   }
 
-  // The phase without faults.
+  // The recovery phase, without faults.
 
   #recover(): void {
     this.#quiet = true;

@@ -24,13 +24,13 @@ Deno.test("simulate() finds no violated invariant, and groups recover from all f
     }
     seeds++;
   }
-  // A simulation in which nothing happens would pass, too.
+  // Without these checks, a simulation in which nothing happens would pass.
   for (const [what, count] of Object.entries(total)) {
     assert.ok(count >= seeds, `${count} ${what} in ${seeds} seeds`);
   }
 });
 
-Deno.test("simulate() gives exactly the same transcript for the same seed", () => {
+Deno.test("simulate() produces an identical transcript for the same seed", () => {
   const budget = { what: "simulated Raft groups twice", atLeast: 3, seconds: 1 };
   for (const seed of withinTime(seedsFrom(0), budget)) {
     const transcripts = [0, 1].map(() => {

@@ -1,5 +1,5 @@
 /**
- * Checks what `walrus verify` and `walrus dump` report before the store is opened again.
+ * Checks the output of `walrus verify` and `walrus dump` before the store is reopened.
  *
  * @module
  */
@@ -7,11 +7,11 @@
 import assert from "node:assert/strict";
 import { type LogStore, verifyStore, type VerifyWorld } from "../../../storage/mod.ts";
 
-/** For each log: the offset of its first entry, and of the next one. */
-export type SeenLogs = ReadonlyMap<string, readonly number[]>;
+/** The start offset and the end offset of each log. */
+export type VerifiedLogs = ReadonlyMap<string, readonly number[]>;
 
-/** Verifies a store without corruption; `null` if there is no store yet. */
-export async function verifyClosedStore(world: VerifyWorld): Promise<SeenLogs | null> {
+/** Verifies a store that must have no corruption. Returns `null` if there is no store yet. */
+export async function verifyClosedStore(world: VerifyWorld): Promise<VerifiedLogs | null> {
   const offsets = new Map<string, number[]>();
   const report = await verifyStore(world, {
     choose: (names) => names,
@@ -30,8 +30,8 @@ export async function verifyClosedStore(world: VerifyWorld): Promise<SeenLogs | 
   return new Map(report.logs.map((log) => [log.name, [log.startOffset, log.endOffset]]));
 }
 
-/** Checks that the store, once opened, has the logs that were seen before. */
-export function mustHaveBeenSeen(store: LogStore, seen: SeenLogs): void {
+/** Checks that the reopened store has the logs that the verification reported. */
+export function mustMatchVerified(store: LogStore, seen: VerifiedLogs): void {
   const logs = store.list().map(({ name }): [string, number[]] => {
     const { startOffset, endOffset } = store.get(name)!;
     return [name, [startOffset, endOffset]];

@@ -10,11 +10,11 @@ async function tryStores(seconds: number, faults: SimulationOptions): Promise<vo
   await runSeeds(withinTime(seedsFrom(), budget), { ...SEALS, ...faults });
 }
 
-Deno.test("LogStore keeps its promises with cold logs, power cuts and damaged copies", async () => {
+Deno.test("LogStore upholds its guarantees with cold logs, power losses and corrupt copies", async () => {
   await tryStores(3, { withCorruptCheckpoint: true });
 });
 
-Deno.test("LogStore keeps its promises with cold logs on a disk that fails or is full", async () => {
+Deno.test("LogStore upholds its guarantees with cold logs on a failing or full disk", async () => {
   await tryStores(2, { withFailingDisk: true });
   await tryStores(2, { withFullDisk: true, withRefusedChanges: true, withRefusedWrites: true });
 });

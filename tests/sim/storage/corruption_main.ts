@@ -1,20 +1,20 @@
 /**
- * Damages small stores: `deno run -A tests/sim/storage/corruption_main.ts [--all | --all-bits]
+ * Corrupts small stores: `deno run -A tests/sim/storage/corruption_main.ts [--all | --all-bits]
  * [--end closed|killed|killedInExtents] [--kind flip|cut] [--file F --at N [--bit B]]`.
  *
- * `--all` flips every bit of every byte, and truncates every file to every length. `--all-bits` flips
- * every bit, but skips most zeroes among zeroes. Prints each failure with the command that repeats it.
+ * `--all` flips every bit of every byte, and truncates every file to every length. `--all-bits` flips every bit, but
+ * skips most bytes in long runs of zeroes. Prints each failure with the command that reproduces it.
  *
  * @module
  */
 
-import { type Damage, tryDamage } from "./corruption_trial.ts";
-import { damageCommandOf, runDamages } from "./corruption_runs.ts";
+import { type Corruption, runCorruptionTrial } from "./corruption_trial.ts";
+import { runCorruptionTrials, trialCommandOf } from "./corruption_runs.ts";
 import { makeSmallStore, type SmallStoreEnd } from "./small_store.ts";
 import { print } from "../../../world/real/mod.ts";
 
 const ENDS: readonly SmallStoreEnd[] = ["closed", "killed", "killedInExtents"];
-const KINDS: readonly Damage["kind"][] = ["flip", "cut"];
+const KINDS: readonly Corruption["kind"][] = ["flip", "cut"];
 const PRINTED_MAX = 20;
 
 Deno.exit(await main() === 0 ? 0 : 1);
@@ -35,21 +35,24 @@ async function main(): Promise<number> {
 
 async function tryOne(
   end: SmallStoreEnd,
-  { kind, file }: { kind: Damage["kind"]; file: string },
+  { kind, file }: { kind: Corruption["kind"]; file: string },
 ): Promise<void> {
   const [at, bit] = [Number(option("at")), Number(option("bit") ?? 0)];
-  const damage: Damage = kind === "flip" ? { kind, file, at, bit } : { kind, file, at };
-  print(`${end}: ${await tryDamage(await makeSmallStore(end), damage)}`);
+  const damage: Corruption = kind === "flip" ? { kind, file, at, bit } : { kind, file, at };
+  print(`${end}: ${await runCorruptionTrial(await makeSmallStore(end), damage)}`);
 }
 
-async function tryMany(end: SmallStoreEnd, kind: Damage["kind"]): Promise<number> {
+async function tryMany(end: SmallStoreEnd, kind: Corruption["kind"]): Promise<number> {
   let wrong = 0;
   const isComplete = Deno.args.includes("--all");
   const withAllBits = isComplete || Deno.args.includes("--all-bits");
-  const counts = await runDamages({ end, kind, isComplete, withAllBits }, (damage, error) => {
-    if (++wrong > PRINTED_MAX) return;
-    print(`${(error.cause as Error).message.split("\n")[0]}\n  ${damageCommandOf(end, damage)}`);
-  });
+  const counts = await runCorruptionTrials(
+    { end, kind, isComplete, withAllBits },
+    (damage, error) => {
+      if (++wrong > PRINTED_MAX) return;
+      print(`${(error.cause as Error).message.split("\n")[0]}\n  ${trialCommandOf(end, damage)}`);
+    },
+  );
   const sum = Object.values(counts).reduce((total, count) => total + count, 0);
   print(`${end}, ${kind}: ${sum} right, ${JSON.stringify(counts)}`);
   return wrong;

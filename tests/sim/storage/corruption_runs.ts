@@ -1,51 +1,56 @@
 /**
- * Tries many damages of a small store, one after the other.
+ * Runs many corruption trials on a small store.
  *
  * @module
  */
 
-import { type Damage, describeDamage, type Outcome, tryDamage } from "./corruption_trial.ts";
+import {
+  type Corruption,
+  describeCorruption,
+  type Outcome,
+  runCorruptionTrial,
+} from "./corruption_trial.ts";
 import { makeSmallStore, type SmallStore, type SmallStoreEnd } from "./small_store.ts";
 
-/** Which damages to try. */
-export interface DamageRunOptions {
+/** Selects the corruptions to test. */
+export interface CorruptionRunOptions {
   end: SmallStoreEnd;
-  kind: Damage["kind"];
+  kind: Corruption["kind"];
   /**
-   * Flip all bits of all bytes, or truncate to all lengths. By default one bit per byte is flipped. Of zeroes that
-   * are far from other bytes only one in {@link SPARSE_STEP} is flipped. The same places are used for lengths.
+   * Flips all bits of all bytes, or truncates to all lengths. By default, one bit per byte is flipped, and only one in
+   * {@link SPARSE_STEP} of the zeroes that are far from other bytes. Truncation uses the same positions.
    */
   isComplete?: boolean;
-  /** Flip all bits of the chosen bytes. */
+  /** Flips all bits of the selected bytes. */
   withAllBits?: boolean;
-  /** Chooses some of the damages. They come in an order that spreads them over all files. Default: all. */
-  select?: (damages: Iterable<Damage>) => Iterable<Damage>;
+  /** Selects a subset of the corruptions. Their order spreads them over all files. Default: all. */
+  select?: (damages: Iterable<Corruption>) => Iterable<Corruption>;
 }
 
-/** How often each outcome occurred. */
-type DamageCounts = Record<Outcome, number>;
+/** Number of trials by outcome. */
+type OutcomeCounts = Record<Outcome, number>;
 
-/** Zeroes so close to other bytes matter: they are part of a frame, or mark its end. */
+/** Zeroes within this distance of other bytes matter, because they are part of a frame or mark its end. */
 const NEAR_BYTES = 16;
 const SPARSE_STEP = 64;
 const BITS = 8;
 const GOLDEN_RATIO = 0.618;
 
 /**
- * Tries all damages. Throws at the first failure.
+ * Runs all trials. Throws at the first failure.
  *
  * @param onWrong Called instead of throwing.
  */
-export async function runDamages(
-  options: DamageRunOptions,
-  onWrong?: (damage: Damage, error: Error) => void,
-): Promise<DamageCounts> {
+export async function runCorruptionTrials(
+  options: CorruptionRunOptions,
+  onWrong?: (damage: Corruption, error: Error) => void,
+): Promise<OutcomeCounts> {
   const store = await makeSmallStore(options.end);
-  const counts: DamageCounts = { whole: 0, cut: 0, unreadable: 0, refused: 0 };
-  const damages = spread([...damagesOf(store, options)]);
+  const counts: OutcomeCounts = { whole: 0, cut: 0, unreadable: 0, refused: 0 };
+  const damages = spread([...corruptionsOf(store, options)]);
   for (const damage of options.select?.(damages) ?? damages) {
     try {
-      counts[await tryDamage(store, damage)]++;
+      counts[await runCorruptionTrial(store, damage)]++;
     } catch (error) {
       if (onWrong === undefined) throw error;
       onWrong(damage, error as Error);
@@ -54,16 +59,16 @@ export async function runDamages(
   return counts;
 }
 
-/** The command that repeats one damage. */
-export function damageCommandOf(end: SmallStoreEnd, damage: Damage): string {
+/** Returns the command that reproduces one trial. */
+export function trialCommandOf(end: SmallStoreEnd, damage: Corruption): string {
   const bit = damage.kind === "flip" ? ` --bit ${damage.bit}` : "";
   return `deno run -A tests/sim/storage/corruption_main.ts --end ${end} --kind ${damage.kind} ` +
-    `--file ${damage.file} --at ${damage.at}${bit} # ${describeDamage(damage)}`;
+    `--file ${damage.file} --at ${damage.at}${bit} # ${describeCorruption(damage)}`;
 }
 
 /**
- * Yields all items, each about 0.618 of the list behind the one before it. So any first part of the result is spread
- * evenly, and has each region that is larger than the gaps.
+ * Yields all items with a stride of about 0.618 of the list. Any prefix of the result is therefore spread evenly, and
+ * hits each region that is larger than the gaps.
  */
 function* spread<T>(items: readonly T[]): Generator<T> {
   const { length } = items;
@@ -76,7 +81,7 @@ function commonDivisor(a: number, b: number): number {
   return b === 0 ? a : commonDivisor(b, a % b);
 }
 
-function* damagesOf(store: SmallStore, options: DamageRunOptions): Generator<Damage> {
+function* corruptionsOf(store: SmallStore, options: CorruptionRunOptions): Generator<Corruption> {
   const { kind, isComplete = false, withAllBits = isComplete } = options;
   for (const [file, bytes] of store.files) {
     const places = isComplete ? bytes.keys() : placesThatMatter(bytes);

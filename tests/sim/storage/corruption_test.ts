@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { withinTime } from "../../helpers/world/mod.ts";
-import { type Damage, runDamages, type SmallStoreEnd } from "./mod.ts";
+import { type Corruption, runCorruptionTrials, type SmallStoreEnd } from "./mod.ts";
 
-// All damages take ten minutes: `deno run -A tests/sim/storage/corruption_main.ts --all-bits`.
-// With `--all` they take most of an hour.
+// The full set of trials takes ten minutes: `deno run -A tests/sim/storage/corruption_main.ts --all-bits`. With `--all`
+// it takes most of an hour.
 
-const RUNS: [SmallStoreEnd, Damage["kind"]][] = [
+const RUNS: [SmallStoreEnd, Corruption["kind"]][] = [
   ["killed", "flip"],
   ["closed", "flip"],
   ["killedInExtents", "flip"],
@@ -16,13 +16,13 @@ const RUNS: [SmallStoreEnd, Damage["kind"]][] = [
 
 for (const [end, kind] of RUNS) {
   const what = kind === "flip" ? "flipped bits" : "truncated files";
-  Deno.test(`LogStore loses nothing unreported through ${what} in a small store (${end})`, async () => {
+  Deno.test(`LogStore has no silent data loss from ${what} in a small store (${end})`, async () => {
     const budget = { what: `damages (${kind}, ${end})`, atLeast: 600, seconds: 3 };
-    const select = (damages: Iterable<Damage>) => withinTime(damages, budget);
-    const { whole, cut, unreadable, refused } = await runDamages({ end, kind, select });
+    const select = (damages: Iterable<Corruption>) => withinTime(damages, budget);
+    const { whole, cut, unreadable, refused } = await runCorruptionTrials({ end, kind, select });
     if (kind === "cut") return assert(whole > 20 && refused > 20, `${whole}, ${refused}`);
-    // Each result must occur, otherwise the store has no example of something. The rarest has 74 bytes of 15,500.
-    // After a clean stop no end is missing, so there all damage is unreadable.
+    // Each outcome must occur, or the store lacks an example of some structure. The rarest covers 74 of 15,500 bytes.
+    // After a clean shutdown no tail can be torn, so all corruption is reported as unreadable.
     const isCut = cut > 0 || end === "closed";
     assert(whole > 20 && isCut && unreadable > 20, `${whole}, ${cut}, ${unreadable}`);
   });

@@ -1,9 +1,9 @@
 /**
- * Damages a copy of a {@link SmallStore} in one place, opens it, reads everything, and checks the results.
+ * Corrupts a copy of a {@link SmallStore} at one location, opens it, reads all data, and checks the results.
  *
- * Allowed: everything is there; an error that names the place; records that can't be read, with the place; or a
- * log that ends too early and reports that, if the damage looks like a write that a crash cut short. Never allowed:
- * a record that was not appended, a record that is missing without a report, an unrelated error, or an endless loop.
+ * Allowed outcomes: all data is intact; an error that names the location; unreadable records, with their location; or a
+ * log that ends early and reports that, if the corruption looks like a torn write. Forbidden outcomes: a record that
+ * was not appended, a silently missing record, an unrelated error, or an endless loop.
  *
  * @module
  */
@@ -37,56 +37,56 @@ import {
 import { areSame, copyRecord, startOf } from "./model_record.ts";
 
 /** One change to one file. */
-export type Damage =
+export type Corruption =
   | { kind: "flip"; file: string; at: number; bit: number }
   | { kind: "cut"; file: string; at: number };
 
-/** The result of a damage: the worst of all logs. */
+/** The outcome of a trial, which is the worst outcome of all logs. */
 export type Outcome =
-  /** Everything is there. */
+  /** All data is intact. */
   | "whole"
   /** A log ended early, and the store reported it. */
   | "cut"
-  /** Records can't be read, and the errors say where. */
+  /** Records are unreadable, and the errors name the location. */
   | "unreadable"
-  /** The store does not open, and the error says why. */
+  /** The store does not open, and the error gives the reason. */
   | "refused";
 
 const OUTCOMES: readonly Outcome[] = ["whole", "cut", "unreadable", "refused"];
-/** Opening and reading such a small store takes fewer calls to the disk. */
+/** Upper bound on the disk calls for opening and reading a small store. */
 const DISK_CALLS_MAX = 5000;
-/** The part of an error message that names the damaged place. */
+/** Matches the corrupt location in an error message. */
 const PLACE = /data-\d{8} (.*byte \d+|is (too short|empty))|checkpoint-[ab]/;
 const JOURNAL = "catalog";
 
-/** Describes the damage for a message. */
-export function describeDamage(damage: Damage): string {
+/** Describes the corruption for a failure message. */
+export function describeCorruption(damage: Corruption): string {
   return damage.kind === "flip"
     ? `bit ${damage.bit} of byte ${damage.at} of ${damage.file} flipped`
     : `${damage.file} cut at ${damage.at}`;
 }
 
-/** Damages a copy of the store and checks it. Throws if a result is not allowed. */
-export async function tryDamage(store: SmallStore, damage: Damage): Promise<Outcome> {
+/** Corrupts a copy of the store and checks it. Throws on a forbidden outcome. */
+export async function runCorruptionTrial(store: SmallStore, damage: Corruption): Promise<Outcome> {
   const drive = driveOf(store.files);
   if (damage.kind === "flip") drive.flipBit(damage.file, damage.at, damage.bit);
   else drive.cutFile(damage.file, damage.at);
   try {
-    return await new DamageTrial(store, drive, damage).run();
+    return await new CorruptionTrial(store, drive, damage).run();
   } catch (error) {
-    throw new Error(describeDamage(damage), { cause: error });
+    throw new Error(describeCorruption(damage), { cause: error });
   }
 }
 
-class DamageTrial {
+class CorruptionTrial {
   readonly #expected: SmallStore;
   readonly #drive: SimDrive;
-  readonly #damage: Damage;
+  readonly #damage: Corruption;
   #outcome: Outcome = "whole";
-  /** Numbers of appends that lost something for good. */
+  /** Serial numbers of the appends that permanently lost data. */
   readonly #lost = new Set<number>();
 
-  constructor(expected: SmallStore, drive: SimDrive, damage: Damage) {
+  constructor(expected: SmallStore, drive: SimDrive, damage: Corruption) {
     this.#expected = expected;
     this.#drive = drive;
     this.#damage = damage;
@@ -105,7 +105,7 @@ class DamageTrial {
       assert(isKnown, `log ${name} exists, but nobody created it`);
       if (name === "gone") assert(isTorn(store, JOURNAL), "a deleted log is back without a report");
     }
-    // A crash cuts short one commit at most, because everything before it was synced.
+    // A crash tears at most one commit, because all earlier commits were synced.
     if (this.#damage.kind === "flip") assert(this.#lost.size <= 1, `lost: ${[...this.#lost]}`);
     if (this.#outcome !== "whole") {
       assert(verified === null || verified.bad.length > 0, "verify finds the damage, too");
@@ -137,7 +137,7 @@ class DamageTrial {
       for (const bad of report.bad) mustHavePlace(bad);
       return report;
     } catch (error) {
-      mustBeRefusal(error);
+      mustBeRejection(error);
       return null;
     } finally {
       this.#drive.kill();
@@ -154,7 +154,7 @@ class DamageTrial {
     try {
       return await openLogStore(world, { limits: SMALL_LIMITS });
     } catch (error) {
-      mustBeRefusal(error);
+      mustBeRejection(error);
       this.#note("refused");
       return null;
     }
@@ -169,7 +169,7 @@ class DamageTrial {
     const end = log?.endPosition ?? 0;
     const start = log?.startPosition ?? 0;
     if (end > records.length) {
-      // Records that were cut can only come back if the journal's tail, with the cut, is lost.
+      // Truncated records can reappear only if the journal's tail, which records the truncation, is lost.
       assert(isTorn(store, JOURNAL), `${name} has ${end} records of ${records.length}`);
       this.#note("cut");
     }
@@ -222,7 +222,7 @@ class DamageTrial {
     }
   }
 
-  /** Appends to all logs. After a power loss the old and the new records must be there. */
+  /** Appends to all logs. Both the old and the new records must survive a power loss. */
   async #continue(store: LogStore): Promise<void> {
     const ends = new Map<string, number>();
     const batch = batchOf(new Uint8Array(20).fill(7));
@@ -247,7 +247,7 @@ function isTorn(store: LogStore, name: string): boolean {
   return store.recovery.torn.some(({ log }) => log === name);
 }
 
-function mustBeRefusal(error: unknown): void {
+function mustBeRejection(error: unknown): void {
   const isRejection = error instanceof CorruptionError || error instanceof ForeignDirectoryError ||
     error instanceof MissingFileError;
   if (!isRejection) throw error;
@@ -259,7 +259,7 @@ function mustHavePlace({ file, fileOffset }: BadFrame): void {
   assert(Number.isSafeInteger(fileOffset) && fileOffset >= 0);
 }
 
-/** Makes an endless loop fail, by a limit for the number of calls. */
+/** Limits the number of disk calls, so that an endless loop fails. */
 function bounded(disk: Disk): Disk {
   let calls = 0;
   return new Proxy(disk, {

@@ -1,6 +1,6 @@
 /**
- * What the erasure of a simulated store promises: no file has a record of a log that was deleted before a successful pass
- * began, not even after a later power loss.
+ * Checks the erasure guarantee of a simulated store: no file contains a record of a log that was deleted before a
+ * successful eraser pass started, even after a later power loss.
  *
  * @module
  */
@@ -29,13 +29,13 @@ export class ErasureModel {
     this.#deleted.push(...this.#appended.get(log) ?? []);
   }
 
-  /** Call it when a pass begins, and call its result when that pass has succeeded. */
+  /** Call it when a pass starts, and call the returned function when that pass succeeds. */
   beginPass(): () => void {
     const deleted = [...this.#deleted];
     return () => this.#erased = this.#erased.union(new Set(deleted));
   }
 
-  /** Throws if a file has an erased record. */
+  /** Throws if a file contains an erased record. */
   check(drive: SimDrive): void {
     if (this.#erased.size === 0) return;
     for (const name of drive.names()) {

@@ -1,5 +1,5 @@
 /**
- * Damages one copy of the index of a stopped store: a checkpoint, or the cold list.
+ * Corrupts one copy of a stopped store's index: a checkpoint, or the cold list.
  *
  * @module
  */
@@ -35,18 +35,18 @@ export function maybeCorruptCheckpoint(drive: SimDrive, random: Random): string 
   return name;
 }
 
-/** Damages at most one copy of each generation of the cold list, so that the store must survive it. */
-export class ColdListDamage {
+/** Corrupts at most one copy of each generation of the cold list, which the store must tolerate. */
+export class ColdListCorruption {
   readonly #random: Random;
-  /** By generation: the copy that may be damaged. */
+  /** The copy that may be corrupted, by generation. */
   readonly #victims = new Map<number, string>();
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** May flip a bit, or truncate a copy. `mayLose`: or delete one. Returns its name, or `null`. */
-  maybeDamage(drive: SimDrive, { mayLose }: { mayLose: boolean }): string | null {
+  /** May flip a bit in a copy, truncate it, or (with `mayLose`) delete it. Returns its name, or `null`. */
+  maybeCorrupt(drive: SimDrive, { mayLose }: { mayLose: boolean }): string | null {
     const random = this.#random, names = drive.names();
     const generations = names.flatMap((name) => coldFileGeneration(name) ?? []);
     if (generations.length === 0 || random.below(2) === 0) return null;

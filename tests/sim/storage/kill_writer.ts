@@ -1,7 +1,7 @@
 /**
- * Appends to a directory until it is killed, also when there is no room or the disk has failed. Prints the acknowledged
- * end of each topic: `TOPIC INDEX` lines, and `failed` when the store takes no more. Arguments: directory, backend (`auto`
- * or `file`).
+ * Appends to a store until it is killed, even if the disk is full or has failed. Prints the acknowledged end of each
+ * topic as `TOPIC INDEX`, and `failed` when the store stops accepting appends. Arguments: the directory, and the
+ * backend (`auto` or `file`).
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 
 const TOPICS = 5;
 const BATCH_MAX = 4;
-/** Older records are trimmed, so that a small disk is enough for any time. */
+/** Older records are trimmed, so that a small disk suffices for any duration. */
 const RECORDS_MAX = 10_000;
 const FULL_RETRY_MS = 5;
 
@@ -31,12 +31,13 @@ const store = await openLogStore(world, {
     checkpointEveryJournalBytesMin: 65536,
   },
 }).catch((error) => {
-  // Linux 7.3 refuses to read where a write was lost, until the file system is mounted again (spec/DECISIONS.md, 15).
+  // Linux 7.3 fails reads of a range whose write was lost, until the file system is remounted
+  // (docs/internals/crash-recovery.md).
   if (!(error instanceof DiskError && error.op === "read" && error.code === "Io")) throw error;
   return reportFailure();
 });
 
-/** As a node does, the process lives on: what is in flight goes on, too. */
+/** Reports a store failure. The process stays alive like a node, and operations in flight continue. */
 function reportFailure(): Promise<never> {
   Deno.stdout.writeSync(encoder.encode("failed\n"));
   return new Promise(() => setInterval(() => {}, 1000));

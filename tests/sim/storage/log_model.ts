@@ -1,5 +1,5 @@
 /**
- * A naive model of a log: a list of records in memory, and what a crash may leave of it.
+ * A naive model of a log: a list of records in memory, and the states that a crash may leave.
  *
  * @module
  */
@@ -8,15 +8,15 @@ import assert from "node:assert/strict";
 import { type Log, RecordReader } from "../../../storage/mod.ts";
 import { areSame, copyRecord, type ModelRecord, pushPositions, startOf } from "./model_record.ts";
 
-/** A cut, trim or deletion that was requested and has not been confirmed yet. */
+/** A truncation, trim or deletion that was requested but is not confirmed yet. */
 export type OpenChange =
   | { kind: "truncate"; position: number }
   | { kind: "trim"; position: number }
   | { kind: "delete" };
 
-/** Records that a full disk refused. They may be on disk nevertheless. */
+/** Records that were rejected because the disk was full. They may still be on disk. */
 interface Refusal {
-  /** A cut of these records was refused, not their append. */
+  /** Whether the rejected operation was a truncation of these records, not their append. */
   isCut: boolean;
   position: number;
   records: ModelRecord[];
@@ -26,7 +26,7 @@ interface Refusal {
 /** One log of the model. */
 export class LogModel {
   readonly name: string;
-  /** All appended records by position, including trimmed ones. A batch is there once for each message. */
+  /** All appended records by position, including trimmed ones. A batch appears once per message. */
   records: ModelRecord[] = [];
   /** Positions at which a batch ends. After a crash the log may end at any of them. */
   batchEnds = new Set<number>([0]);
@@ -35,15 +35,15 @@ export class LogModel {
   acknowledged = 0;
   /** The end of the acknowledged records that are known to be synced. */
   durable = 0;
-  /** The log was uncertain once. It must stay so. */
+  /** Whether the log was ever uncertain. It must remain uncertain then. */
   isUncertain = false;
-  /** The log itself is known to be durable. */
+  /** Whether the log's creation is known to be durable. */
   isDurable = false;
-  /** It was sealed in some process. Others must not be sealed. */
+  /** Whether any process has sealed the log. Other logs must not be sealed. */
   wasSealed = false;
   isEach: boolean;
   change: OpenChange | null = null;
-  /** Refusals since the store last had room. */
+  /** Rejections since the store last had free space. */
   refusals: Refusal[] = [];
 
   constructor(name: string, { isEach }: { isEach: boolean }) {
@@ -66,19 +66,19 @@ export class LogModel {
     this.batchEnds.add(this.records.length);
   }
 
-  /** Removes all records from `position` on: a full disk refused them, or refused to record their cut. */
+  /** Removes all records from `position` on, after their append or their truncation failed on a full disk. */
   refuse(position: number, { isCut = false } = {}): void {
     const batchEnds = [...this.batchEnds].filter((end) => end > position);
     this.refusals.push({ isCut, position, records: this.records.slice(position), batchEnds });
     this.cut(position);
   }
 
-  /** An append was accepted. A refused cut is recorded with it, and is durable when the append is. */
-  forgetRefusals({ isSynced }: { isSynced: boolean }): void {
+  /** Records an accepted append. A rejected truncation is written with it, and becomes durable with it. */
+  clearRejections({ isSynced }: { isSynced: boolean }): void {
     this.refusals = isSynced ? [] : this.refusals.filter(({ isCut }) => isCut);
   }
 
-  /** If the log has records that were refused, and nothing was accepted since, the model takes them over. */
+  /** Adopts rejected records that are in the log, if no append was accepted since. */
   maybeRetryElsewhere(found: ModelRecord[]): void {
     const end = found.length;
     // Trimmed records can't be compared.
@@ -105,7 +105,7 @@ export class LogModel {
   }
 }
 
-/** The records of a log by position. Trimmed ones are missing. */
+/** Returns the records of a log by position, without the trimmed ones. */
 export async function recordsOf(log: Log): Promise<ModelRecord[]> {
   const records: ModelRecord[] = [];
   records.length = log.startPosition;

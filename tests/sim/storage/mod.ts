@@ -1,13 +1,13 @@
 /**
- * Simulates stores with random operations and faults, and compares them with a naive model. One seed
- * decides everything. `deno run -A tests/sim/storage/main.ts FROM COUNT` runs many seeds.
- * `corruption_main.ts` damages a small store at each place.
+ * Simulates log stores with random operations and faults, and compares them with a naive model. The seed determines the
+ * entire run. `deno run -A tests/sim/storage/main.ts FROM COUNT` runs many seeds. `corruption_main.ts` corrupts a small
+ * store at every location.
  *
  * @module
  */
 
-export { type DamageRunOptions, runDamages } from "./corruption_runs.ts";
-export type { Damage } from "./corruption_trial.ts";
+export { type CorruptionRunOptions, runCorruptionTrials } from "./corruption_runs.ts";
+export type { Corruption } from "./corruption_trial.ts";
 export {
   commandOf,
   firstFailure,

@@ -1,5 +1,5 @@
 /**
- * A record as the models of a log know it.
+ * The representation of a record in the log models.
  *
  * @module
  */
@@ -13,7 +13,7 @@ export interface ModelRecord {
   payload: Uint8Array;
   /** Number of messages; 1 for control records. */
   positions: number;
-  /** -1 if it has none. */
+  /** -1 if the record has no timestamp. */
   timestampMs: number;
 }
 
@@ -28,7 +28,7 @@ export function addRecord(builder: RecordBatchBuilder, record: ModelRecord): voi
   else builder.add(payload, 0, payload.length, kind);
 }
 
-/** A copy of the record that `reader.next()` has found. */
+/** Returns a copy of the current record after `reader.next()`. */
 export function copyRecord(reader: RecordReader): ModelRecord {
   const { isBatch, isBlank, isControl, largestTimestampMs: timestampMs, positions } = reader;
   const kind = isControl ? "control" : isBatch ? "batch" : isBlank ? "blank" : "entry";
@@ -46,7 +46,7 @@ export function pushPositions<T extends ModelRecord>(records: T[], record: T): v
   for (let at = 0; at < record.positions; at++) records.push(record);
 }
 
-/** The position at which the record at `position` begins. */
+/** Returns the start position of the record that contains `position`. */
 export function startOf(records: readonly ModelRecord[], position: number): number {
   let start = position;
   while (start > 0 && start < records.length && records[start - 1] === records[start]) start--;

@@ -12,10 +12,10 @@ const SMALL_BYTES_MAX = [20, 200, 1500] as const;
 const LARGE_BYTES_MAX = 24_000;
 const MESSAGES_MAX = 9;
 
-/** Creates one batch after the other. */
+/** Generates a sequence of random batches. */
 export class RandomBatches {
   readonly #random: SeededRandom;
-  /** Draws what messages have. `null`: only entries and control records. */
+  /** Random source for message attributes. If `null`, only plain entries and control records are generated. */
   readonly #messages: SeededRandom | null;
   #serial = 0;
 

@@ -1,6 +1,7 @@
 /**
- * Run by `storage/disk/disk_record_test.ts` with a recording shim. Makes random commits and compares them with what the kernel was told.
- * Arguments: a folder, `io_uring` or `file`, and the record.
+ * Performs random commits, and compares them with the requests that the kernel received.
+ * `storage/disk/disk_record_test.ts` runs it with a recording shim. Arguments: a directory, `io_uring` or `file`, and
+ * the recording.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
-import { KernelRecord, type ToldWrite } from "../../helpers/ffi/mod.ts";
+import { IoTrace, type SubmittedWrite } from "../../helpers/ffi/mod.ts";
 import {
   DIRECT_BLOCK_BYTES,
   type Disk,
@@ -22,20 +23,20 @@ import { openDisk } from "../../../storage/disk/mod.ts";
 import { COMMIT_RING_ENTRIES } from "../../../storage/disk/uring_disk.ts";
 
 const [folder, backend, recordPath] = Deno.args as [string, string, string];
-/** Besides those near the limits. */
+/** Number of random commits, in addition to those near the limits. */
 const RUNS = 30;
 const FILES_MAX = 12;
 const FILE_BYTES = 16 << 20;
 const BUFFER_BYTES = 4 << 20;
-/** Writes longer than this are split, and long ones go directly to the disk although their ends are partial blocks. */
+/** Larger writes are split. Large writes use direct I/O even if they start or end with a partial block. */
 const LONG_BYTES = 1 << 20;
 const LONG_WRITES_MAX = 3;
 
-/** What is asked of a disk. */
+/** One request to a disk. */
 interface Request {
   call: "commit" | "write" | "sync";
   writes: readonly { file: number; gap: number; length: number; from: number; isCached: boolean }[];
-  /** One bit for each file; `null`: the files that are written. */
+  /** A bit mask of the files to sync. If `null`, the written files are synced. */
   syncs: number | null;
 }
 
@@ -52,7 +53,7 @@ const shortWrite = writeOf(fc.oneof(fc.constant(DIRECT_BLOCK_BYTES), fc.nat(8000
 const longWrite = writeOf(fc.oneof(blocks(LONG_BYTES / DIRECT_BLOCK_BYTES), fc.nat(LONG_BYTES)));
 const manyWrites = fc.nat(1500)
   .chain((count) => fc.array(shortWrite, { minLength: count, maxLength: count, size: "max" }));
-/** The most frequent commit of a node. */
+/** Returns a node's most frequent kind of commit. */
 const shortCommit: fc.Arbitrary<Request> = fc.record({
   call: fc.constant("commit"),
   writes: fc.record({
@@ -74,7 +75,7 @@ const anyRequest: fc.Arbitrary<Request> = fc.record({
   syncs: fc.option(fc.nat(2 ** FILES_MAX - 1)),
 });
 
-/** One write and the next differ only in their place. */
+/** Returns a commit whose writes differ only in their location. */
 function commitOf(count: number): Request {
   const writes = Array.from({ length: count }, (_, i) => {
     const from = (i % 200) * DIRECT_BLOCK_BYTES;
@@ -83,22 +84,24 @@ function commitOf(count: number): Request {
   return { call: "commit", writes, syncs: 2 ** FILES_MAX - 1 };
 }
 
-/** Commits on both sides of the ring's size, and of the sizes at which a job's array grows: it doubles. */
+/** Commits just below and above the ring's size, and each size at which an I/O batch's array doubles. */
 const NEAR_LIMITS = [1, 2, 4].flatMap((times) =>
   Array.from({ length: 14 }, (_, i): [number, Request[]] => [
     FILES_MAX,
     [commitOf(times * COMMIT_RING_ENTRIES + i - 5)],
   ])
 );
-/** Short commits of both kinds, whatever is drawn. */
+/** Inline commits of both kinds, which every run includes. */
 const SHORT = [false, true].map((isCached): [number, Request[]] => {
   const writes = [{ file: 0, gap: 0, length: DIRECT_BLOCK_BYTES, from: 0, isCached }];
   return [1, [{ call: "commit", writes, syncs: null }]];
 });
 const EXAMPLES = [...NEAR_LIMITS, ...SHORT];
 
-/** Joins writes that touch each other: the kernel may get them in pieces. */
-function joined(writes: readonly Pick<ToldWrite, "file" | "fileOffset" | "bytes">[]): unknown[] {
+/** Merges adjacent writes, because the kernel may receive a write in chunks. */
+function joined(
+  writes: readonly Pick<SubmittedWrite, "file" | "fileOffset" | "bytes">[],
+): unknown[] {
   const ranges: { file: number; fileOffset: number; end: number; parts: Uint8Array[] }[] = [];
   const sorted = writes.filter(({ bytes }) => bytes.length > 0)
     .toSorted((a, b) => a.file - b.file || a.fileOffset - b.fileOffset);
@@ -115,7 +118,7 @@ function joined(writes: readonly Pick<ToldWrite, "file" | "fileOffset" | "bytes"
   });
 }
 
-/** The disk's calls for a request. Writes don't overlap. */
+/** Returns the disk calls for a request. Writes don't overlap. */
 function callsOf(
   { call, writes, syncs }: Request,
   { files, buffer }: { files: readonly DiskFile[]; buffer: Uint8Array },
@@ -136,11 +139,11 @@ function callsOf(
 }
 
 class Comparison {
-  /** How the kernel was told to write, in all cases together. */
+  /** The write modes that the kernel received, across all cases. */
   readonly ways = new Set<string>();
-  readonly #record = new KernelRecord(recordPath);
+  readonly #record = new IoTrace(recordPath);
 
-  /** Does all requests on a new disk, since its jobs keep their size. */
+  /** Runs all requests on a new disk, because I/O batches never shrink. */
   async run(fileCount: number, requests: readonly Request[]): Promise<void> {
     const disk = await openDisk({ directory: folder, disableUring: backend === "file" });
     try {
@@ -162,7 +165,7 @@ class Comparison {
     }
   }
 
-  /** Does what is asked, and compares it with what the kernel was told. */
+  /** Executes a request, and compares it with the recorded kernel calls. */
   async #compare(
     disk: Disk,
     files: readonly DiskFile[],

@@ -1,5 +1,5 @@
 /**
- * A disk on which records that move beside commits often take longer than the commits, as on a machine with much to do.
+ * A disk on which background writes of journaled records often take longer than commits, as on a busy host.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { withMethods } from "../../helpers/storage/mod.ts";
 const STEPS_MAX = 16;
 const STEP_MS = 0.5;
 
-/** Lets random time pass before and after each write beside the commits. */
+/** Adds a random delay before and after each background write. */
 export function withSlowMoves(
   disk: Disk,
   { clock, random }: { clock: Clock; random: Random },

@@ -1,7 +1,7 @@
 /**
- * A store of a few KiB with an example of everything: several logs, frames in extents and in the journal,
- * a journal with a second extent, appends of several frames, records of all kinds, a cut tail, a trimmed head, a
- * deleted log, and checkpoints. Tests damage its files.
+ * A store of a few KiB with an example of every structure: several logs, frames in extents and in the journal, a
+ * journal with a second extent, multi-frame appends, all kinds of records, a truncated tail, a trimmed head, a deleted
+ * log, and checkpoints. Tests corrupt its files.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { TINY_LIMITS } from "../../helpers/storage/tiny_limits.ts";
 
 /** How the store was stopped. */
 export type SmallStoreEnd =
-  /** Closed properly. */
+  /** Closed cleanly. */
   | "closed"
   /** Killed. The newest frame is in the journal. */
   | "killed"
@@ -29,16 +29,16 @@ export type SmallStoreEnd =
 
 /** One acknowledged record. */
 export interface SmallRecord extends ModelRecord {
-  /** Number of its append, counted over all logs. */
+  /** The serial number of the record's append, across all logs. */
   append: number;
 }
 
 /** The records that a log must have. */
 export interface SmallLog {
   startPosition: number;
-  /** All records by position, including trimmed ones. A batch is there once for each message. */
+  /** All records by position, including trimmed ones. A batch appears once per message. */
   records: SmallRecord[];
-  /** Records that were cut, by position. They may come back if the journal loses the cut. */
+  /** Truncated records by position. They may reappear if the journal loses the truncation. */
   former: ReadonlyMap<number, SmallRecord>;
 }
 
@@ -48,7 +48,7 @@ export interface SmallStore {
   logs: ReadonlyMap<string, SmallLog>;
 }
 
-/** So small that the whole store has only a few KiB. */
+/** Limits that keep the entire store at a few KiB. */
 export const SMALL_LIMITS: StorageLimits = {
   ...TINY_LIMITS,
   fileBytesMin: 16 * 1024,
@@ -71,14 +71,14 @@ function openSmall(drive: SimDrive): Promise<LogStore> {
   return openLogStore(world, { limits: SMALL_LIMITS });
 }
 
-/** A drive with these files on it. */
+/** Returns a drive that contains these files. */
 export function driveOf(files: ReadonlyMap<string, Uint8Array>): SimDrive {
   const drive = new SimDrive({ clock: new RealClock(), random: new SeededRandom(1) });
   for (const [name, bytes] of files) drive.putFile(name, bytes);
   return drive;
 }
 
-/** Makes the store, in two sessions. */
+/** Builds the store in two sessions. */
 export async function makeSmallStore(end: SmallStoreEnd): Promise<SmallStore> {
   const maker = new SmallStoreMaker();
   await maker.open();
@@ -90,7 +90,7 @@ export async function makeSmallStore(end: SmallStoreEnd): Promise<SmallStore> {
   await maker.append("x", [10], "control");
   await maker.append("x", [9], "control");
   await maker.close();
-  // Only the journal and the logs' tails know what the second session adds.
+  // The appends of the second session are only in the journal and in the logs' tails.
   await maker.open();
   for (const bytes of [410, 8, 120]) await maker.append("x", [bytes]);
   await maker.append("y", [420]);
@@ -109,7 +109,7 @@ export async function makeSmallStore(end: SmallStoreEnd): Promise<SmallStore> {
   await maker.append("y", [9], "control");
   for (const bytes of [70, 33]) await maker.append("z", [bytes]);
   await maker.append("z", [9], "control");
-  // The journal has the two before it. Only the extent shows that the log goes on.
+  // The two preceding appends are in the journal. Only the extent shows that the log continues.
   await maker.append("x", [444]);
   await maker.append("z", [21]);
   if (end === "killedInExtents") await maker.append("y", [460]);

@@ -1,6 +1,6 @@
 /**
- * Runs a store on a simulated drive with random operations, and compares it with {@link LogModel}. Again and again it
- * crashes, is killed or closed, and is opened and checked. One seed decides everything.
+ * Runs random operations on a store on a simulated drive, and compares it with {@link LogModel}. The store repeatedly
+ * crashes, is killed or is closed, and is then reopened and checked. The seed determines the entire run.
  *
  * @module
  */
@@ -24,16 +24,16 @@ import {
   StoreFailedError,
 } from "../../../storage/mod.ts";
 import { positionOf } from "../../helpers/storage/mod.ts";
-import { mustHaveBeenSeen, type SeenLogs, verifyClosedStore } from "./closed_store.ts";
+import { mustMatchVerified, type VerifiedLogs, verifyClosedStore } from "./closed_store.ts";
 import { ErasureModel } from "./erasure_model.ts";
-import { ColdListDamage, contentOf, maybeCorruptCheckpoint } from "./index_corruption.ts";
+import { ColdListCorruption, contentOf, maybeCorruptCheckpoint } from "./index_corruption.ts";
 import { compareRecords, LogModel, type OpenChange, recordsOf } from "./log_model.ts";
 import { addRecord, startOf } from "./model_record.ts";
 import { RandomBatches } from "./random_batches.ts";
 import { withSlowMoves } from "./slow_moves.ts";
 import { TINY_LIMITS } from "../../helpers/storage/tiny_limits.ts";
 
-/** What a simulation varies besides what the seed decides. */
+/** Simulation options that don't depend on the seed. */
 export interface SimulationOptions {
   limits?: Partial<StorageLimits>;
   /** Wraps the store's disk, to plant bugs. */
@@ -45,26 +45,26 @@ export interface SimulationOptions {
   withFullDisk?: boolean;
   /** Writes may fail for lack of space even if no file grows. */
   withRefusedWrites?: boolean;
-  /** With either of these: also cut, trim and delete logs. */
+  /** With either of the previous two options: also truncates, trims and deletes logs. */
   withRefusedChanges?: boolean;
   /** Syncs and writes fail sometimes. Then the process restarts, or the power fails. */
   withFailingDisk?: boolean;
   /** One of the two checkpoints may be corrupted after the store has stopped. */
   withCorruptCheckpoint?: boolean;
-  /** Passes of the eraser run beside the other operations, and more logs are deleted. Punches fail sometimes. */
+  /** Eraser passes run concurrently with other operations, and more logs are deleted. Hole punching fails sometimes. */
   withErasure?: boolean;
-  /** Logs are sealed, and become cold. One copy of the cold list may be damaged. It needs `withErasure`. */
+  /** Logs are sealed, and become cold. One copy of the cold list may be corrupted. Requires `withErasure`. */
   withSeals?: boolean;
-  /** Write only entries and control records, like seeds that failed before there were others. */
+  /** Writes only entries and control records, to replay regression seeds that predate the other record types. */
   isPlain?: boolean;
 }
 
 const NAMES = ["a", "b", "c", "d", "e", "f", "g", "h"];
-/** How often a store is opened, used and stopped. */
+/** Number of sessions. Each session opens, uses and stops the store. */
 const SESSIONS = 4;
-/** Upper bound of the operations in between. */
+/** Maximum number of operations per session. */
 const OPERATIONS_PER_SESSION = 40;
-/** Upper bound of the steps that a process lives on after its store has failed. */
+/** Maximum number of steps that a process keeps running after its store has failed. */
 const STEPS_AFTER_FAILURE = 100;
 const DURABILITIES: Durability[] = ["each", "each", "each", "none", { ms: 5 }];
 
@@ -74,10 +74,10 @@ export class StoreSimulation {
   readonly clock = new SimClock();
   readonly drive: SimDrive;
   readonly transcript: string[] = [];
-  /** Number of cold logs that all starts have found. */
+  /** Total number of cold logs found at startup. */
   coldLogsFound = 0;
   readonly #options: SimulationOptions;
-  readonly #coldDamage: ColdListDamage | null;
+  readonly #coldCorruption: ColdListCorruption | null;
   readonly #batches: RandomBatches;
   readonly #durability: Durability;
   readonly #limits: StorageLimits;
@@ -90,14 +90,14 @@ export class StoreSimulation {
   #failure: unknown = null;
   /** The store has been created. */
   #isMade = false;
-  /** The last end was a kill. What was written is in the page cache, and durable once the store was opened. */
+  /** Whether the last session was killed. Its writes are in the page cache, and durable once the store is reopened. */
   #wasKilled = false;
   /** No write was in flight when the store last stopped. */
   #wasQuiet = false;
   #hasDropped = false; // the page cache dropped what a failed sync had left, while the store was being opened
-  /** Number of the drive's failures before the last accepted append. */
+  /** Number of drive failures before the last accepted append. */
   #failuresPassed = 0;
-  /** The torn places that the last opening found in the journal. */
+  /** The torn locations that the last recovery found in the journal. */
   #journalTorn: LogStore["recovery"]["torn"] = [];
 
   constructor(seed: string | number, options: SimulationOptions = {}) {
@@ -112,7 +112,9 @@ export class StoreSimulation {
     this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");
-    this.#coldDamage = options.withSeals ? new ColdListDamage(this.random.fork("cold")) : null;
+    this.#coldCorruption = options.withSeals
+      ? new ColdListCorruption(this.random.fork("cold"))
+      : null;
     this.drive = new SimDrive({
       clock: this.clock,
       random: this.random.fork("drive"),
@@ -125,7 +127,7 @@ export class StoreSimulation {
   async run(): Promise<void> {
     for (let session = 0; session < SESSIONS; session++) await this.#runSession();
     await this.#until(this.#open()).catch(async (error) => {
-      // A write may have failed in the background, and only this opening learns of it.
+      // A write may have failed in the background, and only this open detects it.
       if (!this.#isPlannedFault(error)) throw error;
       this.drive.kill();
       await this.#until(this.#open());
@@ -140,7 +142,7 @@ export class StoreSimulation {
     await this.#isClosed();
   }
 
-  /** Closes the store. Returns whether that went well. */
+  /** Closes the store. Returns whether that succeeded. */
   async #isClosed(): Promise<boolean> {
     const isDone = await this.#until(this.#store.close()).then(() => true, (error) => {
       if (!this.#isPlannedFault(error)) this.#ignorePlanned(error);
@@ -158,7 +160,7 @@ export class StoreSimulation {
     for (let index = 0; index < operations && this.#store.failure === null; index++) {
       await this.#operate();
       if (this.#failure !== null) throw this.#failure;
-      if (this.#options.withFullDisk) this.#changeRoom();
+      if (this.#options.withFullDisk) this.#changeFreeSpace();
       if (this.#options.withRefusedWrites) this.#maybeRefuse();
       if (withFailingDisk && !isPlain && this.#moves.below(200) === 0) {
         this.drive.failWriteBack();
@@ -168,7 +170,7 @@ export class StoreSimulation {
     if (this.#failure !== null) throw this.#failure;
     const { failure } = this.#store;
     this.drive.clearFaults();
-    // Refused writes reach the disk, and are synced, before the callers learn of the refusal.
+    // Rejected writes reach the disk, and are synced, before the callers get the rejection.
     const isUnsettled = this.drive.hasLostWrites || this.drive.failures > this.#failuresPassed ||
       this.#options.withRefusedWrites === true &&
         [...this.#models.values()].some((model) =>
@@ -181,7 +183,7 @@ export class StoreSimulation {
       this.drive.capacityBytes = Infinity;
       await this.#settleAll();
       if (!await this.#isClosed()) {
-        // The system told it only now of writes that it had lost before.
+        // The kernel reported earlier lost writes only now.
         this.#wasQuiet = false;
         return await this.#endFailed();
       }
@@ -194,18 +196,18 @@ export class StoreSimulation {
     } else {
       this.#crash();
     }
-    this.#maybeDamageColdList({ mayLose: true });
+    this.#maybeCorruptColdList({ mayLose: true });
     if (!this.#options.withCorruptCheckpoint) return;
     const corrupted = maybeCorruptCheckpoint(this.drive, this.random);
     if (corrupted !== null) this.#note(`${corrupted} is corrupt`);
   }
 
-  /** Opens the store. Before it is open, the power may fail and the process may be killed, several times. */
+  /** Opens the store. Power losses and kills may interrupt this several times. */
   async #start(): Promise<void> {
     const { withFullDisk, withFailingDisk } = this.#options;
     const planFaults = () => {
       this.drive.capacityBytes = Infinity;
-      if (withFullDisk && this.#isMade) this.#changeRoom();
+      if (withFullDisk && this.#isMade) this.#changeFreeSpace();
       if (!withFailingDisk || this.random.below(3) === 0) return;
       const op = this.random.below(4) === 0 ? "write" : "sync";
       this.drive.fail({ op, code: "Io", after: this.random.below(30) });
@@ -243,14 +245,14 @@ export class StoreSimulation {
         if (this.random.below(4) === 0) this.#dropPages();
         return false;
       });
-      // An opening sees only what is on disk.
+      // Recovery reads only what is on disk.
       if (isOpen && seen !== null && !this.#hasDropped && !hasLost) {
-        mustHaveBeenSeen(this.#store, seen);
+        mustMatchVerified(this.#store, seen);
       }
     }
     this.#isMade = true;
     this.coldLogsFound += this.#store.stats.coldLogs;
-    // What was acknowledged without a sync may be lost then.
+    // Appends that were acknowledged without a sync may be lost then.
     if (!this.#wasKilled || hasLost) return;
     for (const model of this.#models.values()) {
       model.durable = model.acknowledged;
@@ -260,8 +262,8 @@ export class StoreSimulation {
   }
 
   /**
-   * Sometimes data files aren't there at one start, and are back at the next. ⛔ Nothing may have changed meanwhile. The
-   * store may only open if it needs none of them.
+   * Sometimes hides data files for one start. ⛔ That start must not change anything. The store may open only if it
+   * needs none of the hidden files.
    */
   async #startWithoutFiles(): Promise<void> {
     const random = this.#absences;
@@ -269,7 +271,7 @@ export class StoreSimulation {
     const files = this.drive.names().filter((name) => dataFileNumber(name) !== null);
     const absent = random.below(2) === 0 ? files : files.filter(() => random.below(3) === 0);
     this.#note(`${absent.join(", ")} not there`);
-    const bringBack = absent.map((name) => this.drive.hideFile(name));
+    const restoreCluster = absent.map((name) => this.drive.hideFile(name));
     const before = contentOf(this.drive);
     const isRefused = await this.#until(this.#open()).then(() => false, (error) => {
       if (error instanceof MissingFileError) return true;
@@ -279,10 +281,10 @@ export class StoreSimulation {
     this.drive.kill();
     if (!isRefused) this.#wasQuiet = false;
     else assert.deepEqual(contentOf(this.drive), before, "a refused start changes nothing");
-    for (const bring of bringBack) bring();
+    for (const bring of restoreCluster) bring();
   }
 
-  async #verify(): Promise<SeenLogs | null> {
+  async #verify(): Promise<VerifiedLogs | null> {
     const disk = this.drive.mount();
     const { crc = crc32cByTables } = this.#options;
     const seen = await this.#until(verifyClosedStore({
@@ -299,7 +301,7 @@ export class StoreSimulation {
   /** Acts like an operator after a failure: restarts the process or the machine. */
   async #endFailed(): Promise<void> {
     this.#note("failed");
-    // The process lives on until somebody looks at it.
+    // The process keeps running until an operator intervenes.
     if (!this.#options.isPlain) await this.#steps(this.#moves.below(STEPS_AFTER_FAILURE));
     if (this.random.below(4) === 0) return this.#crash();
     this.#kill();
@@ -328,7 +330,7 @@ export class StoreSimulation {
     this.drive.crash(this.#pick([undefined, "subset", "sectors"] as const));
   }
 
-  #changeRoom(): void {
+  #changeFreeSpace(): void {
     if (this.random.below(4) > 0) return;
     this.drive.capacityBytes = this.random.below(2) === 0
       ? Infinity
@@ -339,7 +341,7 @@ export class StoreSimulation {
     if (this.random.below(8) > 0) return;
     const [after, times] = [this.random.below(8), 1 + this.random.below(3)];
     this.drive.fail({ op: "write", code: "NoSpace", after, times });
-    // File systems that copy on write can also refuse an operation between its system calls.
+    // Copy-on-write file systems can also fail an operation between its system calls.
     if (after < 4) {
       this.drive.fail({ op: "allocate", code: "NoSpace", step: after % 2 ? 1 : 2, times });
     }
@@ -378,7 +380,7 @@ export class StoreSimulation {
     await this.#settleAll();
   }
 
-  /** Also while appends or changes of the log are in flight. */
+  /** May seal a log, even while its appends or other changes are in flight. */
   async #maybeSeal(): Promise<void> {
     const what = this.random.below(100), logs = this.#store.list();
     if (what < 25 && logs.length > 0) {
@@ -387,12 +389,12 @@ export class StoreSimulation {
       this.#models.get(log.name)!.wasSealed = true;
       log.seal();
     } else if (what < 35) await this.#until(this.#erase());
-    else if (what < 37) this.#maybeDamageColdList({ mayLose: false });
+    else if (what < 37) this.#maybeCorruptColdList({ mayLose: false });
     else if (what < 43) await this.#change("truncate");
   }
 
-  #maybeDamageColdList(options: { mayLose: boolean }): void {
-    const name = this.#coldDamage?.maybeDamage(this.drive, options) ?? null;
+  #maybeCorruptColdList(options: { mayLose: boolean }): void {
+    const name = this.#coldCorruption?.maybeCorrupt(this.drive, options) ?? null;
     if (name !== null) this.#note(`${name} is damaged`);
   }
 
@@ -405,7 +407,7 @@ export class StoreSimulation {
     else if (what < 40) await this.#steps(this.random.below(40));
   }
 
-  /** Never rejects. A pass may fail for a fault, or because other operations change the logs meanwhile. */
+  /** Runs an eraser pass, and never rejects. A pass may fail because of a fault, or a concurrent change to the logs. */
   async #erase({ mustSucceed = false } = {}): Promise<void> {
     const succeeded = this.#erasure.beginPass();
     this.#note("erase");
@@ -437,18 +439,18 @@ export class StoreSimulation {
     if (this.#options.withErasure) this.#erasure.recordAppend(model, batch);
     const end = model.end;
     this.#note(`append ${model.name} ${position} +${batch.length}`);
-    const answer = log.append(builder);
-    answer.then((at) => {
+    const appendResult = log.append(builder);
+    appendResult.then((at) => {
       assert.equal(at, position, `${model.name}: the position of an append`);
       model.acknowledged = Math.max(model.acknowledged, end);
       this.#failuresPassed = this.drive.failures;
-      for (const each of this.#models.values()) each.forgetRefusals({ isSynced: model.isEach });
+      for (const each of this.#models.values()) each.clearRejections({ isSynced: model.isEach });
       if (model.isEach) model.durable = Math.max(model.durable, end);
       if (model.isEach) model.isDurable = true;
     }).catch((error) => {
       if (this.#isPlanned(error)) return;
       if (!(error instanceof DiskFullError)) return this.#failure ??= error;
-      // All waiting appends are refused, too, and the log ends where it did before them.
+      // All waiting appends are also rejected, and the log is rolled back to its end before them.
       if (model.records === records && model.end > log.endPosition) {
         model.refuse(log.endPosition);
       }
@@ -463,7 +465,7 @@ export class StoreSimulation {
     const [end, log] = [model.end, this.#logOf(model)];
     const last = model.records[end - 1];
     const done = log.sync().then(() => {
-      // The records may have been refused meanwhile, and others may have their positions.
+      // The records may have been rejected in the meantime, and others may have their positions.
       if (log.endPosition < end || model.records[end - 1] !== last) return;
       model.durable = Math.max(model.durable, end);
       model.isDurable = true;
@@ -471,7 +473,7 @@ export class StoreSimulation {
     if (this.random.below(2) === 0) await this.#until(done);
   }
 
-  /** Cuts, trims or deletes a log, and sometimes waits for it. */
+  /** Truncates, trims or deletes a log, and sometimes waits for the result. */
   async #change(kind: OpenChange["kind"]): Promise<void> {
     const model = this.#model();
     const { withFullDisk, withRefusedWrites, withRefusedChanges } = this.#options;
@@ -500,7 +502,7 @@ export class StoreSimulation {
       if (this.#isPlanned(error)) return;
       if (!(error instanceof DiskFullError)) return this.#failure ??= error;
       this.#note(`${kind} ${model.name} refused`);
-      // A refused cut shows at once, or did not happen. For the others the next opening tells.
+      // A rejected truncation is visible immediately, or did not happen. Other changes are resolved at the next open.
       if (kind !== "truncate") return;
       model.change = null;
       if (log.endPosition < model.end) model.refuse(position, { isCut: true });
@@ -535,8 +537,8 @@ export class StoreSimulation {
   }
 
   /**
-   * If the store found its journal torn, and then no room to begin a new one, the next opening must find the same.
-   * That keeps the logs uncertain, because no checkpoint could record it.
+   * If the store found a torn journal and had no space to start a new one, the next open must find the same tear. That
+   * keeps the logs uncertain, because no checkpoint could record it.
    */
   #checkJournal(): void {
     const torn = this.#store.recovery.torn.filter(({ log }) => log === "catalog");
@@ -546,7 +548,7 @@ export class StoreSimulation {
     this.#journalTorn = torn;
   }
 
-  /** Compares the whole store with the model, after it was opened. */
+  /** Compares the entire store with the model after it is opened. */
   async #checkAll(): Promise<void> {
     this.#note(`check: ${this.#store.recovery.torn.length} torn`);
     assert.deepEqual(this.#store.recovery.damaged, [], "nothing is corrupt on this drive");
@@ -570,7 +572,7 @@ export class StoreSimulation {
     }
     const isForgotten = model.isUncertain && log.certain;
     assert(!isForgotten, `${name} was uncertain, and is certain again`);
-    // If pages changed only during the opening, a full disk can't record that for the next one.
+    // If pages changed only during this open, a full disk prevents recording that for the next one.
     model.isUncertain = !log.certain && !this.#hasDropped;
     if (model.refusals.length > 0) model.maybeRetryElsewhere(await this.#until(recordsOf(log)));
     model.refusals = [];
@@ -656,13 +658,13 @@ export class StoreSimulation {
     }
   }
 
-  /** The simulation made the disk fail while the store was being opened. */
+  /** Whether the error is an injected disk fault during the store's startup. */
   #isPlannedFault(error: unknown): boolean {
     return this.#options.withFailingDisk === true && error instanceof DiskError &&
       error.code === "Io";
   }
 
-  /** The simulation made the disk fail, so the operation may have happened or not. */
+  /** Whether the error is an injected disk fault, which makes the operation's outcome unknown. */
   #isPlanned(error: unknown): boolean {
     return this.#options.withFailingDisk === true && error instanceof StoreFailedError;
   }
@@ -691,8 +693,8 @@ export class StoreSimulation {
 }
 
 /**
- * In two of three stores checkpoints are due all the time, and wait for many cycles until the older records have moved.
- * So most crashes, cuts, trims and deletions happen in between.
+ * In two of three stores, checkpoints are always due, and wait many commit cycles for older records to leave the
+ * journal. Most crashes, truncations, trims and deletions therefore happen during a checkpoint.
  */
 function checkpointLimits(random: Random): Partial<StorageLimits> {
   if (random.below(3) === 0) return { busyLogBytesMin: 1 << random.below(10) };
@@ -708,7 +710,7 @@ function checkpointLimits(random: Random): Partial<StorageLimits> {
   };
 }
 
-/** Runs one simulated store per seed. Throws at the first failure, with the command that repeats it. */
+/** Runs one simulated store per seed. Throws at the first failure, with the command that reproduces it. */
 export async function runSeeds(
   seeds: Iterable<number>,
   options: SimulationOptions = {},
@@ -722,7 +724,7 @@ export async function runSeeds(
   }
 }
 
-/** The first of `count` seeds that fails; `null` if none does. */
+/** Returns the first of `count` seeds that fails, or `null`. */
 export async function firstFailure(
   count: number,
   options: SimulationOptions,

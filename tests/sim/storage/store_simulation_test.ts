@@ -6,16 +6,16 @@ import { firstFailure, runSeeds, StoreSimulation } from "./mod.ts";
 import { withMethods } from "../../helpers/storage/mod.ts";
 
 // Other faults are in store_simulation_faults_test.ts, so that both files run in parallel.
-Deno.test("LogStore keeps its promises in random operations with crashes", async () => {
+Deno.test("LogStore upholds its guarantees under random operations and crashes", async () => {
   await runSeeds(withinTime(seedsFrom(), { what: "simulated stores", atLeast: 40, seconds: 8 }));
 });
 
-Deno.test("LogStore keeps its promises when every log writes to its own extents", async () => {
+Deno.test("LogStore upholds its guarantees when every log writes to its own extents", async () => {
   const budget = { what: "simulated stores without shared frames", atLeast: 10, seconds: 2 };
   await runSeeds(withinTime(seedsFrom(), budget), { limits: { extentWriteBytesMin: 0 } });
 });
 
-Deno.test("StoreSimulation repeats everything with the same seed", async () => {
+Deno.test("StoreSimulation is deterministic for a given seed", async () => {
   const [first, second] = [new StoreSimulation(7), new StoreSimulation(7)];
   await first.run();
   await second.run();
@@ -26,7 +26,7 @@ Deno.test("StoreSimulation repeats everything with the same seed", async () => {
   }
 });
 
-Deno.test("StoreSimulation finds no bug through a wrapper that changes nothing", async () => {
+Deno.test("StoreSimulation reports no bug for a pass-through disk wrapper", async () => {
   assert.equal(await firstFailure(20, { wrapDisk: (disk) => withMethods(disk, {}) }), null);
 });
 
@@ -42,7 +42,7 @@ Deno.test("StoreSimulation finds a store that writes a checkpoint before the rec
   assert.notEqual(await firstFailure(300, { wrapDisk: hasty }), null);
 });
 
-Deno.test("StoreSimulation finds a disk that leaves out a file when a commit syncs several", async () => {
+Deno.test("StoreSimulation finds a disk that skips a file when a commit syncs several", async () => {
   const forgetful = (disk: Disk) =>
     withMethods(disk, {
       commit: (writes, syncs) => disk.commit(writes, syncs.slice(syncs.length > 1 ? 1 : 0)),
@@ -57,7 +57,7 @@ Deno.test("StoreSimulation finds a store that trusts the page cache after a fail
   assert.notEqual(await firstFailure(300, options), null);
 });
 
-Deno.test("StoreSimulation finds a store that syncs what it recovers without writing it back", async () => {
+Deno.test("StoreSimulation finds a store that syncs recovered frames without rewriting them", async () => {
   /** Skips writes that don't change the file's content, like those of write_back.ts. */
   const sparing = (disk: Disk) =>
     withMethods(disk, {
@@ -81,11 +81,11 @@ Deno.test("StoreSimulation finds a store that syncs what it recovers without wri
   assert.notEqual(await firstFailure(300, options), null);
 });
 
-Deno.test("StoreSimulation finds a store that does not check what it reads", async () => {
+Deno.test("StoreSimulation finds a store that does not verify what it reads", async () => {
   assert.notEqual(await firstFailure(200, { crc: () => 1 }), null);
 });
 
-Deno.test("StoreSimulation finds a store that writes a block to two places", async () => {
+Deno.test("StoreSimulation finds a store that writes a block to two locations", async () => {
   const careless = (disk: Disk) =>
     withMethods(disk, {
       commit: (writes, syncs) => {

@@ -1,5 +1,5 @@
 /**
- * Real processes that append to a store until they are killed, and what must be there afterwards.
+ * Runs real processes that append to a store until they are killed, and checks the store afterwards.
  *
  * @module
  */
@@ -17,14 +17,14 @@ export type AcknowledgedEnds = Map<string, number>;
 
 /** A process that runs `kill_writer.ts`. */
 export class WriterProcess {
-  /** The first append was acknowledged, the store has failed, or the process has ended. */
+  /** Resolves when the first append is acknowledged, the store fails, or the process exits. */
   readonly begun: Promise<void>;
-  /** The store has failed, or the process has ended. */
+  /** Resolves when the store fails, or the process exits. */
   readonly failed: Promise<void>;
   readonly #child: Deno.ChildProcess;
   readonly #output: Promise<void>;
 
-  /** Starts one. It notes in `ends` what it was told. */
+  /** Starts the process. Its acknowledged appends are recorded in `ends`. */
   constructor(
     { directory, backend, ends }: { directory: string; backend: string; ends: AcknowledgedEnds },
   ) {
@@ -39,7 +39,7 @@ export class WriterProcess {
     const read = async () => {
       let rest = "";
       for await (const text of this.#child.stdout.pipeThrough(new TextDecoderStream())) {
-        // The kill may cut off the last line.
+        // The kill may truncate the last line.
         const lines = (rest + text).split("\n");
         rest = lines.pop()!;
         for (const line of lines) {
@@ -55,30 +55,30 @@ export class WriterProcess {
     this.#output = read();
   }
 
-  /** Stops the process where it is. What it was told before is all that it can say. */
+  /** Suspends the process, so that it can report only the acknowledgements that it has already received. */
   async freeze(): Promise<void> {
     this.#child.kill("SIGSTOP");
     const stateOf = async () => {
       const stat = await Deno.readTextFile(`/proc/${this.#child.pid}/stat`);
       return stat.slice(stat.lastIndexOf(")") + 2)[0];
     };
-    // Stopped, dead, or in a system call that it returns from only when it goes on.
+    // The process is stopped, dead, or in a system call that returns only after it resumes.
     while (!["T", "Z", "D"].includes((await stateOf())!)) await delay(1);
   }
 
-  /** Kills the process. Resolves when all that it was told is noted. */
+  /** Kills the process. Resolves when all its acknowledgements are recorded. */
   async kill(): Promise<void> {
     try {
       this.#child.kill("SIGKILL");
     } catch (error) {
-      if (!(error instanceof TypeError)) throw error; // it has ended
+      if (!(error instanceof TypeError)) throw error; // already exited
     }
     await this.#output;
     await this.#child.status;
   }
 }
 
-/** Opens the store and reads everything. Returns the number of records. Throws if an acknowledged one is missing. */
+/** Opens the store and reads all records. Returns their number. Throws if an acknowledged record is missing. */
 export async function mustHaveAll(
   ends: AcknowledgedEnds,
   { directory, backend }: { directory: string; backend: string },

@@ -1,5 +1,5 @@
 /**
- * Kafka's calls for the clients of transactions: connects, finds the coordinator, and repeats.
+ * The Kafka request layer of the transactional clients: connection handling, coordinator lookup, and retries.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import type { SeededRandom, SimClock, SimNetwork } from "../world/mod.ts";
 import type { Reading, TransactionHistory } from "./history.ts";
 
 const RETRY_MS = 30;
-/** So often a client closes its connection before the answer comes, while there are faults. */
+/** Probability that a client disconnects before the response arrives, during the fault phase. */
 const LOSS_CHANCE = 0.04;
 
-/** After these a request is sent again. */
+/** Retriable errors. */
 const RETRIED: ReadonlySet<number> = new Set([
   ERROR_CODES.CONCURRENT_TRANSACTIONS,
   ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS,
@@ -28,37 +28,37 @@ const RETRIED: ReadonlySet<number> = new Set([
   ERROR_CODES.UNSTABLE_OFFSET_COMMIT,
 ]);
 
-/** What all clients of transactions share. */
+/** Dependencies that all transactional clients share. */
 export interface TransactionParts {
   readonly clock: SimClock;
   readonly network: SimNetwork;
   readonly hosts: readonly string[];
   readonly history: TransactionHistory;
   readonly thinkMsMax: number;
-  /** Only one job and one reader run, and there is no `BRIEF_TOPIC`. */
+  /** If true, only one job and one consumer run, and there is no `BRIEF_TOPIC`. */
   readonly isBackground: boolean;
-  /** Whether the faults have ended. Then clients behave, too. */
+  /** Whether the faults have ended. Clients then stop misbehaving, too. */
   readonly isCalm: () => boolean;
   readonly onResponse: (name: string, text: string) => void;
   readonly onFailure: (message: string) => void;
 }
 
-/** An answer that repeating doesn't change. */
-export class RefusalError extends Error {
-  override readonly name = "RefusalError";
+/** A non-retriable error response. */
+export class NonRetriableError extends Error {
+  override readonly name = "NonRetriableError";
   constructor(what: string, readonly code: number) {
     super(`${what} → ${code}`);
   }
 }
 
-/** One client. */
+/** Owns the connections of one client, and retries its requests. */
 export class Caller {
   readonly name: string;
-  /** A request was sent again. Its first copy may still be on its way. */
+  /** Whether a request was retried. The original may still be in flight. */
   hasRepeated = false;
-  /** The `client.rack` of its fetches. With one, it follows the nodes' preferred replicas. */
+  /** The `client.rack` of its fetches. If it is set, the client follows the preferred read replica. */
   rack = "";
-  /** The host of its next connection to any node. `null`: a random one. */
+  /** The host for the next connection that needs no specific node. If `null`, a random host. */
   #preferredHost: string | null = null;
   readonly #parts: TransactionParts;
   readonly #random: SeededRandom;
@@ -71,9 +71,9 @@ export class Caller {
   }
 
   /**
-   * Calls `ask` until its answer has no error.
+   * Retries `ask` until its response has no error.
    *
-   * @throws {RefusalError}
+   * @throws {NonRetriableError}
    */
   async call<T extends { errorCode: number }>(
     what: string,
@@ -82,22 +82,22 @@ export class Caller {
   ): Promise<T> {
     const { clock, isCalm, onResponse } = this.#parts;
     for (;; await sleep(clock, this.#random.between(0, 2 * RETRY_MS))) {
-      const answer = await this.#connected(to).then((client) => {
+      const response = await this.#connected(to).then((client) => {
         const isLost = !isCalm() && this.#random.chance(LOSS_CHANCE);
         if (isLost) clock.after(this.#random.between(0, 3), () => client.close());
         return ask(client);
       }).catch(() => null);
-      onResponse(this.name, `${what} → ${answer?.errorCode ?? "no answer"}`);
-      if (answer?.errorCode === ERROR_CODES.NONE) return answer;
-      if (answer !== null && !RETRIED.has(answer.errorCode)) {
-        throw new RefusalError(what, answer.errorCode);
+      onResponse(this.name, `${what} → ${response?.errorCode ?? "no response"}`);
+      if (response?.errorCode === ERROR_CODES.NONE) return response;
+      if (response !== null && !RETRIED.has(response.errorCode)) {
+        throw new NonRetriableError(what, response.errorCode);
       }
       this.hasRepeated = true;
       this.close(to);
     }
   }
 
-  /** The next call goes to any node again, or looks for the coordinator. */
+  /** Closes the connections. The next call picks a node, or looks up the coordinator, again. */
   close(to: "any" | "coordinator"): void {
     this.#clients.get(to)?.then((client) => client.close(), () => {});
     this.#clients.delete(to);
@@ -120,7 +120,7 @@ export class Caller {
     return await SimKafkaClient.connect(this.#parts, this.name, host);
   }
 
-  /** Reads committed messages once. */
+  /** Performs one `read_committed` fetch. */
   async read(
     partition: string,
     from: number,
@@ -144,7 +144,7 @@ export class Caller {
     return { ...reading, lastStableOffset: found.lastStableOffset };
   }
 
-  /** Where a partition begins, where it ends for readers of committed messages, or for all. */
+  /** Returns a partition's log start offset, last stable offset or high watermark. */
   async offset(partition: string, which: "first" | "stable" | "end"): Promise<number> {
     const { index: partitionIndex, topic: name } = parsePartitionName(partition);
     const { offset } = await this.call(`${which} of ${partition}`, "any", async (client) => {
@@ -161,7 +161,7 @@ export class Caller {
     return offset;
   }
 
-  /** A group's position in a partition, once no transaction may change it. */
+  /** Returns a group's committed offset in a partition, once no transactional commit is pending. */
   async position(groupId: string, partition: string): Promise<number> {
     const { index, topic: name } = parsePartitionName(partition);
     const { committedOffset } = await this.call(`position of ${groupId}`, "any", async (client) => {

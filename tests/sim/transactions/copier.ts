@@ -1,6 +1,6 @@
 /**
- * One process of a job: it starts, takes the job from the one before it, and copies in transactions until it is fenced.
- * It aborts some, and may stop in the middle of one.
+ * One instance of a copy job. It fences the previous instance, and copies data in transactions until it is fenced
+ * itself. It aborts some transactions, and may stop in the middle of one.
  *
  * @module
  */
@@ -11,18 +11,18 @@ import { sleep } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import type { SimKafkaClient } from "../kafka_client.ts";
 import type { SeededRandom } from "../world/mod.ts";
-import { Caller, RefusalError, type TransactionParts } from "./caller.ts";
+import { Caller, NonRetriableError, type TransactionParts } from "./caller.ts";
 import type { Job } from "./history.ts";
 
 /** The coordinator aborts a transaction after this time. */
 export const TRANSACTION_TIMEOUT_MS = 4000;
-/** A partition that keeps few messages, and is deleted now and then. Some transactions write there, too. */
+/** A topic with a short retention that is deleted occasionally. Some transactions also write to it. */
 export const BRIEF_TOPIC = "brief";
 
 const SESSION_MS = 30_000;
 const INPUTS_MAX = 4;
 
-/** What ends a process without being a fault of the cluster: another one has taken over, or it was too slow. */
+/** Expected errors that stop an instance: a newer instance has fenced it, or it timed out. */
 const EXPECTED: ReadonlySet<number> = new Set([
   ERROR_CODES.FENCED_INSTANCE_ID,
   ERROR_CODES.ILLEGAL_GENERATION,
@@ -33,12 +33,12 @@ const EXPECTED: ReadonlySet<number> = new Set([
   ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
 ]);
 
-/** The partition in which a job's group has its position. */
-export function positionPartitionOf({ outputs, source }: Job): string {
+/** Returns the partition for which a job's group commits its offset. */
+export function offsetPartitionOf({ outputs, source }: Job): string {
   return source ?? outputs[0]!;
 }
 
-/** See above. */
+/** One instance of a copy job. `TransactionLoad` starts and replaces the instances. */
 export class Copier {
   readonly #job: Job;
   readonly #parts: TransactionParts;
@@ -48,7 +48,7 @@ export class Copier {
   readonly #isOldProtocol: boolean;
   #producer = { producerId: -1n, producerEpoch: -1 };
   #member = { memberId: "", generationId: -1 };
-  /** By partition: the next sequence number. */
+  /** The next sequence number by partition. */
   readonly #sequences: Map<string, number> = new Map();
 
   constructor(
@@ -60,12 +60,12 @@ export class Copier {
     this.#parts = parts;
     this.#random = random;
     this.#caller = new Caller(name, parts, random);
-    // The same id fences the process before this one. With another one, only the group does.
+    // The same id fences the previous instance. With a different id, only the group fences it.
     this.#transactionalId = `${job.name}-${random.below(2)}`;
     this.#isOldProtocol = random.chance(0.5);
   }
 
-  /** Resolves when it is fenced, has stopped by chance, or `isOver` says so between two transactions. */
+  /** Resolves when the instance is fenced, stops at random, or `isOver` returns true between two transactions. */
   async run(isOver: () => boolean): Promise<void> {
     const { clock, onFailure, thinkMsMax } = this.#parts;
     try {
@@ -73,14 +73,14 @@ export class Copier {
       await this.#join();
       let position: number | null = await this.#caller.position(
         this.#job.name,
-        positionPartitionOf(this.#job),
+        offsetPartitionOf(this.#job),
       );
       while (position !== null && !isOver()) {
         position = await this.#copy(position);
         await sleep(clock, this.#random.between(0, thinkMsMax));
       }
     } catch (error) {
-      const isExpected = error instanceof RefusalError && EXPECTED.has(error.code);
+      const isExpected = error instanceof NonRetriableError && EXPECTED.has(error.code);
       if (!isExpected) onFailure(`${this.#caller.name} ends: ${(error as Error).stack}`);
     } finally {
       this.#caller.close("any");
@@ -88,7 +88,7 @@ export class Copier {
     }
   }
 
-  /** What each request of a transaction says. */
+  /** The producer identity that each transactional request carries. */
   get #identity() {
     return { transactionalId: this.#transactionalId, ...this.#producer };
   }
@@ -106,7 +106,7 @@ export class Copier {
     this.#caller.hasRepeated = false;
   }
 
-  /** As a static member, which fences the one before it. */
+  /** Joins the group as a static member, which fences the previous instance. */
   async #join(): Promise<void> {
     const group = { groupId: this.#job.name, groupInstanceId: "only" };
     const { generationId, memberId } = await this.#coordinate(
@@ -129,7 +129,7 @@ export class Copier {
     );
   }
 
-  /** One transaction. Returns the position after it; `null`: the process stops here. */
+  /** Runs one transaction. Returns the input offset after it, or `null` if the instance stops. */
   async #copy(position: number): Promise<number | null> {
     const { clock, history, isCalm } = this.#parts;
     const random = this.#random;
@@ -143,7 +143,7 @@ export class Copier {
     if (this.#isOldProtocol) await this.#addPartitions(outputs);
     const written = Promise.all(outputs.map((output) => this.#write(output, values)));
     if (plan < 0.1) {
-      // The abort overtakes the batches. They are refused then, or aborted.
+      // The abort overtakes the batches, which are then rejected or aborted.
       const settled = written.catch(() => {});
       await sleep(clock, random.between(0, 10));
       this.#caller.hasRepeated = true;
@@ -208,7 +208,7 @@ export class Copier {
     });
   }
 
-  /** Sends one or two batches. The second one doesn't wait for the first one's answer. */
+  /** Sends one or two batches. The second doesn't wait for the response to the first. */
   async #write(partition: string, values: readonly string[]): Promise<void> {
     const { index, topic: name } = parsePartitionName(partition);
     const { producerEpoch: epoch, producerId } = this.#producer;
@@ -234,15 +234,15 @@ export class Copier {
       "any",
       async (client) => {
         for (
-          const answer of await Promise.all(
+          const response of await Promise.all(
             unanswered.map((records, at) => send(client, records, at)),
           )
         ) {
-          // What the old protocol has added to the transaction may be a topic that was deleted since.
+          // With the old protocol, the transaction may include a topic that has since been deleted.
           const isRecreated = partition === BRIEF_TOPIC &&
-            answer.errorCode === ERROR_CODES.INVALID_TXN_STATE;
+            response.errorCode === ERROR_CODES.INVALID_TXN_STATE;
           if (isRecreated) return { errorCode: ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION };
-          if (answer.errorCode !== ERROR_CODES.NONE) return answer;
+          if (response.errorCode !== ERROR_CODES.NONE) return response;
           unanswered.shift();
         }
         return { errorCode: ERROR_CODES.NONE };
@@ -256,7 +256,7 @@ export class Copier {
       await this.#coordinate("add offsets", (client) => client.ask("AddOffsetsToTxn", 3, request));
     }
     const { index: partitionIndex, topic: name } = parsePartitionName(
-      positionPartitionOf(this.#job),
+      offsetPartitionOf(this.#job),
     );
     await this.#coordinate(`send position ${committedOffset}`, async (client) => {
       const { topics } = await client.ask("TxnOffsetCommit", this.#isOldProtocol ? 3 : 5, {

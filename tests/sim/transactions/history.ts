@@ -1,16 +1,18 @@
 /**
- * What the clients of transactions have done and seen, and whether that fits what the partitions have in the end. Pure.
+ * Records the actions and reads of the transactional clients, and checks them against the final content of the
+ * partitions. It performs no I/O.
  *
- * A *job* copies its inputs to two partitions, and commits its position in the same transaction. Its inputs are the numbers
- * from 0 on, or the offsets of the committed messages in a partition. A message is `job attempt input`.
+ * A *job* copies its inputs to two partitions, and commits its offset in the same transaction. Its inputs are
+ * consecutive numbers from 0, or the offsets of the committed messages in a partition. A message is `job attempt
+ * input`.
  *
  * @module
  */
 
-/** What a job reads and writes. */
+/** The input and the outputs of a job. */
 export interface Job {
   readonly name: string;
-  /** The partition that it reads; `null`: it counts. */
+  /** The input partition. If `null`, the job generates consecutive numbers. */
   readonly source: string | null;
   readonly outputs: readonly string[];
 }
@@ -18,39 +20,39 @@ export interface Job {
 /** One transaction. */
 export interface Attempt {
   readonly number: number;
-  /** `asked`: a commit was sent, and may have had its effect. `committed`: it was acknowledged. */
+  /** `asked`: a commit was sent, and may have taken effect. `committed`: it was acknowledged. */
   state: "open" | "asked" | "committed";
 }
 
 /** A message at its offset. */
-export type Seen = readonly [offset: number, value: string];
+export type ObservedMessage = readonly [offset: number, value: string];
 
-/** What a reader of committed messages was told about the offsets `[from, to)`. */
+/** The messages that a `read_committed` consumer received for the offsets `[from, to)`. */
 export interface Reading {
   readonly reader: string;
   readonly partition: string;
   readonly from: number;
   readonly to: number;
-  readonly messages: readonly Seen[];
+  readonly messages: readonly ObservedMessage[];
 }
 
-/** What is there when all transactions have ended. */
+/** The state after all transactions have completed. */
 export interface FinalState {
   /** The committed messages of the jobs' partitions. */
-  readonly partitions: ReadonlyMap<string, readonly Seen[]>;
-  /** The committed position of each job. */
+  readonly partitions: ReadonlyMap<string, readonly ObservedMessage[]>;
+  /** The committed offset of each job. */
   readonly positions: ReadonlyMap<string, number>;
 }
 
-/** A message that is in no transaction. */
+/** The value of a non-transactional message. */
 export const PLAIN_VALUE = "plain";
 
-/** One per simulation. */
+/** The transaction history of one simulation. The jobs and consumers write to it. */
 export class TransactionHistory {
   readonly #attempts: Attempt[] = [];
   readonly #readings: Reading[] = [];
   readonly #onFailure: (message: string) => void;
-  /** By job: when its last commit was acknowledged. */
+  /** The time of the last acknowledged commit, by job. */
   readonly committedMs: Map<string, number> = new Map();
 
   constructor(onFailure: (message: string) => void) {
@@ -68,7 +70,7 @@ export class TransactionHistory {
     return attempt;
   }
 
-  /** Notes what was read. Nobody can have committed a transaction whose producer hasn't asked for that. */
+  /** Records a read. A transaction must not be visible before its producer has requested the commit. */
   read(reading: Reading): void {
     this.#readings.push(reading);
     for (const [offset, value] of reading.messages) {
@@ -79,7 +81,7 @@ export class TransactionHistory {
     }
   }
 
-  /** Returns the problems. */
+  /** Returns the violations. */
   check(jobs: readonly Job[], final: FinalState): string[] {
     const all = [...final.partitions.values()].flat();
     const kept = new Set(all.map(([, value]) => this.#attemptOf(value)));
@@ -91,7 +93,7 @@ export class TransactionHistory {
       ...jobs.flatMap((job) => problemsOf(job, final)),
       ...this.#readings.flatMap((reading) => {
         const { from, messages, partition, reader, to } = reading;
-        // Of a partition that forgets its messages only the transactions are known.
+        // For a partition with a short retention, only the transactions are known.
         const expected = final.partitions.get(partition)?.filter(([at]) => from <= at && at < to) ??
           messages.filter(([, value]) => value === PLAIN_VALUE || kept.has(this.#attemptOf(value)));
         if (`${messages}` === `${expected}`) return [];
@@ -107,7 +109,7 @@ export class TransactionHistory {
   }
 }
 
-/** Each input before the job's position must be in both outputs once, in order, from the same transaction. */
+/** Checks that each input below the committed offset is in both outputs once, in order, and from one transaction. */
 function problemsOf(
   { name, outputs, source }: Job,
   { partitions, positions }: FinalState,

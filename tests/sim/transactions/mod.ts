@@ -1,6 +1,6 @@
 /**
- * The transactional load: jobs that copy exactly once (`copier.ts`), readers of committed messages, and the checks of what
- * they see (`history.ts`). The scenario `transactions` has all of them. Other seeds have one job and one reader.
+ * The transactional workload: exactly-once copy jobs (`copier.ts`), `read_committed` consumers, and the checks of their
+ * results (`history.ts`). The scenario `transactions` runs all of them. Other seeds run one job and one consumer.
  *
  * @module
  */
@@ -11,43 +11,43 @@ import { producedBatch } from "../../helpers/records/mod.ts";
 import { readPage } from "../http_client.ts";
 import type { TopicAdmin } from "../topic_admin.ts";
 import type { SeededRandom } from "../world/mod.ts";
-import { Caller, RefusalError, type TransactionParts } from "./caller.ts";
-import { BRIEF_TOPIC, Copier, positionPartitionOf, TRANSACTION_TIMEOUT_MS } from "./copier.ts";
-import { type Job, PLAIN_VALUE, type Seen, TransactionHistory } from "./history.ts";
+import { Caller, NonRetriableError, type TransactionParts } from "./caller.ts";
+import { BRIEF_TOPIC, Copier, offsetPartitionOf, TRANSACTION_TIMEOUT_MS } from "./copier.ts";
+import { type Job, type ObservedMessage, PLAIN_VALUE, TransactionHistory } from "./history.ts";
 
-/** After the faults, each job commits again and all transactions end within this simulated time. */
+/** After the faults, each job must commit again and all transactions must complete within this simulated time. */
 export const SETTLED_MS_MAX: number = TRANSACTION_TIMEOUT_MS + 20_000;
 
-/** The machines of the scenario are in these zones, in turn. */
+/** The scenario assigns machines to these zones round-robin. */
 export const ZONES: readonly string[] = ["a", "b", "c"];
 
 /** The topic that the jobs write to. */
 export const COPIES_TOPIC = "copies";
 const PARTITIONS = [COPIES_TOPIC, `${COPIES_TOPIC}/1`, `${COPIES_TOPIC}/2`] as const;
-/** The transactions of the first two overlap in both their partitions. */
+/** The transactions of the first two jobs overlap in both their partitions. */
 const JOBS: readonly Job[] = [
   { name: "a", source: null, outputs: [PARTITIONS[0], PARTITIONS[1]] },
   { name: "b", source: null, outputs: [PARTITIONS[0], PARTITIONS[1]] },
   { name: "c", source: PARTITIONS[0], outputs: [PARTITIONS[1], PARTITIONS[2]] },
 ];
-/** The longest time until a job gets another process, though its last one still runs. */
+/** Maximum time until a job gets a new instance while its previous one is still running. */
 const TAKEOVER_MS_MAX = 4000;
 const BRIEF_SETTINGS = "retention_entries=10";
-/** No node does what it was asked so long ago. */
+/** No node executes a request that is older than this. */
 const LATE_MS_MAX = 12_000;
 const PAUSE_MS = 100;
 
-/** One per simulation. */
+/** Runs the transactional clients of one simulation, and checks their results. */
 export class TransactionLoad {
   readonly history: TransactionHistory;
   readonly #parts: TransactionParts;
   readonly #random: SeededRandom;
-  /** By partition: the largest stable end that a client was told. */
+  /** The highest last stable offset that a client has received, by partition. */
   readonly #stableEnds: Map<string, number> = new Map();
   readonly #jobs: readonly Job[];
-  /** The partitions that the jobs write to, without the brief topic. */
+  /** The output partitions of the jobs, excluding `BRIEF_TOPIC`. */
   readonly #outputs: readonly string[];
-  /** All partitions that get transactions. */
+  /** All partitions that receive transactional writes. */
   readonly #partitions: readonly string[];
   #admin: TopicAdmin | null = null;
   #isCalm = false;
@@ -63,7 +63,7 @@ export class TransactionLoad {
     this.#partitions = parts.isBackground ? this.#outputs : [...this.#outputs, BRIEF_TOPIC];
   }
 
-  /** How many clients still run. */
+  /** Number of clients that are still running. */
   get running(): number {
     return this.#running;
   }
@@ -85,7 +85,7 @@ export class TransactionLoad {
     this.#begin("deletes", (random) => this.#recreate(random));
   }
 
-  /** From here on no process is replaced, and all commit. */
+  /** Stops replacing job instances, and makes all of them commit. */
   calm(): void {
     this.#isCalm = true;
   }
@@ -94,7 +94,7 @@ export class TransactionLoad {
     this.#isOver = true;
   }
 
-  /** Whether each job has committed since then. */
+  /** Whether each job has committed since the given time. */
   hasProgressed(sinceMs: number): boolean {
     return this.#jobs.every(({ name }) => (this.history.committedMs.get(name) ?? -1) > sinceMs);
   }
@@ -119,7 +119,7 @@ export class TransactionLoad {
     }
   }
 
-  /** Calls `read` with a partition and an offset, mostly near the end. It returns where to go on. */
+  /** Calls `read` with a partition and an offset, usually near the end. `read` returns the next offset. */
   async #readAll(
     random: SeededRandom,
     read: (partition: string, from: number) => Promise<number>,
@@ -141,14 +141,14 @@ export class TransactionLoad {
       if (random.chance(0.1)) caller.close("any");
       const limits = { maxBytes: random.pick([1, 300, 10_000]), waitMs: random.pick([0, 50]) };
       return await caller.read(partition, from, limits).then(({ to }) => to, (error) => {
-        if (partition !== BRIEF_TOPIC || !(error instanceof RefusalError)) throw error;
+        if (partition !== BRIEF_TOPIC || !(error instanceof NonRetriableError)) throw error;
         return caller.offset(partition, "first").catch(() => 0);
       });
     });
     caller.close("any");
   }
 
-  /** A consumer with `client.rack`. No follower may tell it of an end before one that a client was told earlier. */
+  /** Runs a consumer with `client.rack`. No follower may report an end below one that a client received earlier. */
   async #readInZone(random: SeededRandom): Promise<void> {
     const caller = new Caller("rack", this.#parts, random);
     await this.#readAll(random, async (partition, from) => {
@@ -165,7 +165,7 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  /** The node itself drops aborted messages for HTTP clients. */
+  /** Reads over HTTP, where the node filters aborted messages. */
   async #readByHttp(random: SeededRandom): Promise<void> {
     const { clock, history, hosts } = this.#parts;
     await this.#readAll(random, async (partition, from) => {
@@ -179,7 +179,7 @@ export class TransactionLoad {
     });
   }
 
-  /** A stable end never goes back, whichever node is asked. */
+  /** Checks that the last stable offset never decreases, on any node. */
   async #watchStableEnds(random: SeededRandom): Promise<void> {
     const caller = new Caller("ends", this.#parts, random);
     while (!this.#isOver) {
@@ -198,7 +198,7 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  /** Fills segments while transactions are open, so that retention deletes their beginnings. */
+  /** Fills segments while transactions are open, so that retention deletes their first messages. */
   async #appendPlain(random: SeededRandom): Promise<void> {
     const caller = new Caller("plain", this.#parts, random);
     const records = producedBatch({ values: Array(4).fill(PLAIN_VALUE) });
@@ -213,16 +213,16 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  /** Deletes a topic in the middle of transactions, and creates it again. */
+  /** Deletes and recreates a topic during transactions. */
   async #recreate(random: SeededRandom): Promise<void> {
     await sleep(this.#parts.clock, random.between(0, 3 * TAKEOVER_MS_MAX));
     if (this.#isCalm) return;
-    // A deletion without an answer might come after the next creation.
+    // A deletion without a response could execute after the next creation.
     if (!await this.#admin!.delete(BRIEF_TOPIC)) await sleep(this.#parts.clock, LATE_MS_MAX);
     await this.#admin!.register(BRIEF_TOPIC, BRIEF_SETTINGS);
   }
 
-  /** After all clients have ended: resolves when no transaction is open in any partition. */
+  /** Resolves when no transaction is open in any partition. Call it after all clients have stopped. */
   async settle(): Promise<void> {
     const caller = new Caller("settler", this.#parts, this.#random.fork("settler"));
     for (const partition of this.#partitions) {
@@ -233,16 +233,16 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  /** Then reads everything, and returns the problems. */
+  /** Reads all partitions, and returns the violations. Call it after all transactions have completed. */
   async check(): Promise<string[]> {
     const caller = new Caller("checker", this.#parts, this.#random.fork("checker"));
     const positions = new Map<string, number>();
     for (const job of this.#jobs) {
-      positions.set(job.name, await caller.position(job.name, positionPartitionOf(job)));
+      positions.set(job.name, await caller.position(job.name, offsetPartitionOf(job)));
     }
-    const partitions = new Map<string, Seen[]>();
+    const partitions = new Map<string, ObservedMessage[]>();
     for (const partition of this.#outputs) {
-      const all: Seen[] = [];
+      const all: ObservedMessage[] = [];
       for (let from = 0, end = await caller.offset(partition, "end"); from < end;) {
         const { messages, to } = await caller.read(partition, from, {
           maxBytes: 100_000,

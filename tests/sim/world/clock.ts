@@ -14,19 +14,19 @@ import { popEvent, pushEvent } from "./event_heap.ts";
 /** The wall clock at the start: 2026-01-01T00:00:00Z. */
 const WALL_START_MS = 1767225600000;
 
-/** How many events run in one turn of the event loop. */
+/** Number of events per event loop turn. */
 const EVENTS_PER_TURN = 32;
 
 interface Event extends Timer {
   atMs: number;
-  /** Events at the same time run in this order. */
+  /** Tie-breaker for events at the same time. */
   order: number;
   task: (() => void) | null;
 }
 
 /**
- * {@link Clock} with a queue of events. One step runs one event and then all promise jobs that follow from it. So code
- * with promises is as deterministic as code with callbacks.
+ * A {@link Clock} with an event queue. One step runs one event and then all resulting microtasks, so code with promises
+ * is as deterministic as code with callbacks.
  *
  * If a task throws, the step that ran it throws the same error.
  */
@@ -40,12 +40,12 @@ export class SimClock implements Clock {
   #steps = 0;
   readonly #stepsMax: number;
 
-  /** `stepsMax`: after this many events the clock throws, so that an endless simulation ends with an error. */
+  /** The clock throws after `stepsMax` events, so that an endless simulation fails. */
   constructor(options: { stepsMax?: number } = {}) {
     this.#stepsMax = options.stepsMax ?? Infinity;
   }
 
-  /** How many events have run. */
+  /** Number of events that have run. */
   get steps(): number {
     return this.#steps;
   }
@@ -82,7 +82,7 @@ export class SimClock implements Clock {
     this.#wallOffsetMs += byMs;
   }
 
-  /** How many events are scheduled, without the cancelled ones. */
+  /** Number of scheduled events, excluding cancelled ones. */
   get pending(): number {
     return this.#heap.length - this.#cancelled;
   }
@@ -93,7 +93,7 @@ export class SimClock implements Clock {
     return this.#heap[0]?.atMs;
   }
 
-  /** Runs the next event and all promise jobs that follow from it. Returns false if there was no event. */
+  /** Runs the next event and all resulting microtasks. Returns false if there was no event. */
   async step(): Promise<boolean> {
     await drainMicrotasks(); // the caller's own promises may schedule an earlier event
     const isRun = this.#runNext();
@@ -136,16 +136,16 @@ export class SimClock implements Clock {
   }
 
   /**
-   * Runs each event in its own immediate. So between two events all promise jobs run, and unhandled rejections are
-   * reported. It schedules many immediates at a time, since one turn of the event loop costs more than most events.
+   * Runs each event in its own immediate, so that all microtasks run and unhandled rejections are reported between two
+   * events. Schedules many immediates at a time, because an event loop turn costs more than most events.
    */
-  #runWhile(goesOn: () => boolean): Promise<void> {
+  #runWhile(shouldContinue: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       let isOver = false;
       const next = () => {
         if (isOver) return;
         try {
-          if (goesOn()) {
+          if (shouldContinue()) {
             this.#runNext();
             return;
           }
@@ -193,7 +193,7 @@ export class SimStalledError extends Error {
   override readonly name = "SimStalledError";
 }
 
-/** An immediate runs only after all promise jobs, however long their chain is. */
+/** Waits for an immediate, which runs only after all microtasks, however long their chain is. */
 function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

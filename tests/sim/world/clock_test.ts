@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { sleep } from "../../../world/clock.ts";
 import { SimClock, SimStalledError } from "./clock.ts";
 
-Deno.test("SimClock runs events by time, and events at the same time in the order of insertion", async () => {
+Deno.test("SimClock runs events in time order, and simultaneous events in insertion order", async () => {
   const clock = new SimClock();
   const ran: string[] = [];
   clock.after(5, () => ran.push("5a"));
@@ -18,7 +18,7 @@ Deno.test("SimClock runs events by time, and events at the same time in the orde
   assert.equal(clock.pending, 0);
 });
 
-Deno.test("SimClock finishes long chains of promises between two events", async () => {
+Deno.test("SimClock completes long promise chains between two events", async () => {
   const clock = new SimClock();
   const ran: string[] = [];
   clock.after(1, async () => {

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** The order of an event. */
+/** The sort key of an event. */
 export interface TimedEvent {
   readonly atMs: number;
   /** Increases with each event. */

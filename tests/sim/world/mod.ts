@@ -1,6 +1,6 @@
 /**
- * The simulated implementations of the world's interfaces. They are deterministic: with the same seed, the same program
- * makes exactly the same calls in the same order.
+ * The simulated implementations of the `World` interfaces: clock, random source, network, disk and bucket. They are
+ * deterministic: with the same seed, a program makes the same calls in the same order.
  *
  * @module
  */

@@ -1,13 +1,13 @@
 /**
  * Byte streams between named hosts, with the faults of real networks.
  *
- * It models what a program sees of TCP:
+ * It models TCP as a program observes it:
  * - Bytes arrive once and in order, or not at all.
- * - A cut link delays bytes, since TCP retransmits them, until the link heals or one side gives up.
- * - The sender does not notice a cut, except that its window fills up.
- * - A crashed machine does not answer. A crashed process resets its connections, and new ones for a moment more.
- * - A firewall may refuse connections to a process that lives.
- * - The machine of a process that stands still accepts connections, but nobody answers their TLS handshake.
+ * - A cut link delays bytes, because TCP retransmits them, until the link heals or one side times out.
+ * - The sender does not detect a cut, except that its window fills up.
+ * - A crashed host does not respond. A crashed process resets its connections, and briefly also new ones.
+ * - A firewall may refuse connections to a live process.
+ * - The host of a paused process accepts connections, but their TLS handshake does not complete.
  *
  * @module
  */
@@ -28,16 +28,16 @@ import {
 import type { Random } from "../../../world/random.ts";
 import { Pipe } from "./pipe.ts";
 
-/** How the simulated links behave. */
+/** Options of the simulated links. */
 export interface SimNetworkOptions {
   /** One-way delay of each chunk, uniformly distributed. */
   latencyMsMin?: number;
   latencyMsMax?: number;
-  /** Probability that a chunk is split at a random place, as TCP may do. */
+  /** Probability that a chunk is split at a random position, as TCP may do. */
   splitProbability?: number;
   /** `write` waits while more bytes than this are in flight or unread in one direction. */
   windowBytes?: number;
-  /** A connection is reset if its bytes can't pass for this long, as TCP does. */
+  /** A connection is reset if its bytes are undeliverable for this long, as in TCP. */
   giveUpMs?: number;
 }
 
@@ -50,7 +50,7 @@ const DEFAULTS: Required<SimNetworkOptions> = {
 };
 
 const FIRST_EPHEMERAL_PORT = 49152;
-/** A killed process closes its listener up to so many one-way delays after its connections. */
+/** Maximum number of one-way delays between the close of a killed process's connections and of its listener. */
 const DYING_LATENCIES = 5;
 
 /** The network of a simulated cluster. `host(name)` returns one machine's {@link Network}. */
@@ -62,16 +62,16 @@ export class SimNetwork {
   readonly #streams = new Set<SimStream>();
   /** Directed links `from>to` that are cut. */
   readonly #cuts = new Set<string>();
-  /** Directed links `from>to` on which nothing passes before that time. */
+  /** Directed links `from>to` that are stalled, with the end time of the stall. */
   readonly #stalledUntilMs = new Map<string, number>();
   readonly #hosts = new Set<string>();
-  /** Machines without power. They don't answer. */
+  /** Hosts without power. They don't respond. */
   readonly #dark = new Set<string>();
-  /** Directed links `from>to` on which new connections are refused, and by how many firewalls. */
+  /** Directed links `from>to` on which new connections are refused, with the number of firewalls. */
   readonly #refusals = new Map<string, number>();
-  /** Hosts whose process stands still, with the TLS handshakes that wait for it. */
+  /** Hosts whose process is paused, with their pending TLS handshakes. */
   readonly #frozen = new Map<string, (() => void)[]>();
-  /** Until when the listener of a killed process still accepts, by host. */
+  /** The time until which the listener of a killed process still accepts connections, by host. */
   readonly #dyingUntilMs = new Map<string, number>();
   #nextPort = FIRST_EPHEMERAL_PORT;
 
@@ -82,7 +82,7 @@ export class SimNetwork {
     assert(this.options.latencyMsMin <= this.options.latencyMsMax, "latency has min ≤ max");
   }
 
-  /** The network of one machine. Others connect to it by this name. `hasTls`: its own connections begin with a handshake. */
+  /** Returns the network of one host. With `hasTls`, its outgoing connections start with a handshake. */
   host(name: string, { hasTls = false } = {}): Network {
     this.#hosts.add(name);
     return {
@@ -92,7 +92,7 @@ export class SimNetwork {
     };
   }
 
-  /** Stops everything from `from` to `to`. The other direction is not affected. */
+  /** Blocks all traffic from `from` to `to`. The other direction is not affected. */
   cut(from: string, to: string): void {
     this.#cuts.add(linkName(from, to));
   }
@@ -107,13 +107,13 @@ export class SimNetwork {
     }
   }
 
-  /** Ends one cut. Bytes that waited for it are sent now. */
+  /** Heals one cut link, and sends the bytes that were queued for it. */
   heal(from: string, to: string): void {
     this.#cuts.delete(linkName(from, to));
     this.#wake();
   }
 
-  /** Ends all cuts, stalls and refusals. */
+  /** Heals all cuts, stalls and firewalls. */
   healAll(): void {
     this.#refusals.clear();
     this.#cuts.clear();
@@ -121,7 +121,7 @@ export class SimNetwork {
     this.#wake();
   }
 
-  /** Delays everything from `from` to `to` for `durationMs`. */
+  /** Delays all traffic from `from` to `to` for `durationMs`. */
   stall(from: string, to: string, durationMs: number): void {
     this.#stalledUntilMs.set(linkName(from, to), this.#clock.nowMs() + durationMs);
     this.#clock.after(durationMs, () => this.#wake());
@@ -134,14 +134,14 @@ export class SimNetwork {
     }
   }
 
-  /** Resets the connections that `from` has made to `to`, and not the others between them. */
+  /** Resets only the connections that `from` has opened to `to`. */
   resetFrom(from: string, to: string): void {
     for (const stream of [...this.#streams]) {
       if (stream.goes(from, to)) stream.reset("reset by the network");
     }
   }
 
-  /** Refuses new connections from `from` to `to`, as a load balancer may do. Returns the function that ends this. */
+  /** Refuses new connections from `from` to `to`, as a load balancer may do. Returns a function that undoes this. */
   refuse(from: string, to: string): () => void {
     const link = linkName(from, to);
     const add = (count: number) =>
@@ -150,23 +150,23 @@ export class SimNetwork {
     return () => add(-1);
   }
 
-  /** Resets and refuses all connections between `host` and the others. Returns the function that ends this. */
+  /** Resets and refuses all connections between `host` and the others. Returns a function that undoes this. */
   firewall(host: string, others: readonly string[]): () => void {
     const ends = others.flatMap((other) => [this.refuse(host, other), this.refuse(other, host)]);
     for (const other of others) this.resetBetween(host, other);
     return () => ends.forEach((end) => end());
   }
 
-  /** The process on `host` stands still. */
+  /** Marks the process on `host` as paused. */
   freeze(host: string): void {
     if (!this.#frozen.has(host)) this.#frozen.set(host, []);
   }
 
-  /** It goes on. */
+  /** Marks the process on `host` as resumed. */
   thaw(host: string): void {
     const handshakes = this.#frozen.get(host) ?? [];
     this.#frozen.delete(host);
-    for (const answer of handshakes) answer();
+    for (const respond of handshakes) respond();
   }
 
   /**
@@ -180,20 +180,20 @@ export class SimNetwork {
     for (const stream of [...this.#streams]) stream.abandon(host, { tellPeer: true });
   }
 
-  /** Turns the machine off. This is like {@link killProcess}, but peers don't notice it: connections stay half-open. */
+  /** Powers the host off. Unlike with {@link killProcess}, peers aren't notified, so connections stay half-open. */
   powerOff(host: string): void {
     this.#dark.add(host);
     this.#closeListeners(host);
     for (const stream of [...this.#streams]) stream.abandon(host, { tellPeer: false });
   }
 
-  /** Turns the machine on. It answers data on old connections with a reset. */
+  /** Powers the host on. It responds to data on old connections with a reset. */
   powerOn(host: string): void {
     this.#dark.delete(host);
     this.#wake();
   }
 
-  /** How many connections are open on at least one side. */
+  /** Number of connections that are open on at least one side. */
   get openStreams(): number {
     return this.#streams.size;
   }
@@ -273,8 +273,8 @@ export class SimNetwork {
         over = true;
         reject(new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`));
       });
-      const answer = (act: () => void) => {
-        // A cut loses the SYN or its answer. Then the caller's deadline ends the attempt.
+      const respond = (act: () => void) => {
+        // A cut drops the SYN or the SYN-ACK. The attempt then times out at the caller's deadline.
         if (!this.passes(to, from)) return;
         this.#clock.after(this.#drawLatencyMs(), () => {
           if (over || this.#dark.has(from)) return;
@@ -291,12 +291,12 @@ export class SimNetwork {
           const error = isDying
             ? new NetworkError("Other", `${action}: closed during the TLS handshake.`)
             : new NetworkError("Refused", `${action}: connection refused.`);
-          return answer(() => reject(error));
+          return respond(() => reject(error));
         }
         if (!isPlain && this.#frozen.get(to)?.push(arrive)) return;
         const stream = this.#open(from, { to, port: address.port });
         listener.offer(stream.serverEnd);
-        answer(() => resolve(stream.clientEnd));
+        respond(() => resolve(stream.clientEnd));
       };
       if (this.passes(from, to)) this.#clock.after(this.#drawLatencyMs(), arrive);
     });
@@ -310,7 +310,7 @@ export class SimNetwork {
       serverRemote: `${from}:${this.#nextPort++}`,
       toServer: this.#makePipe(from, target.to),
       toClient: this.#makePipe(target.to, from),
-      isDirect: this.#nextPort % 2 === 1, // every other one
+      isDirect: this.#nextPort % 2 === 1, // every other connection
       onNodeDown: () => this.#streams.delete(stream),
     });
     this.#streams.add(stream);
@@ -370,12 +370,12 @@ interface SimStreamParts {
   serverRemote: string;
   toServer: Pipe;
   toClient: Pipe;
-  /** Whether its ends can do without promises. */
+  /** Whether its endpoints support the promise-free API. */
   isDirect: boolean;
   onNodeDown: () => void;
 }
 
-/** One connection: two pipes, and one end for each program. */
+/** One connection: two pipes, and one endpoint for each program. */
 class SimStream {
   readonly #parts: SimStreamParts;
   readonly clientEnd: SimConnection;

@@ -39,7 +39,7 @@ async function readText(connection: Connection, lengthBytes: number): Promise<st
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-Deno.test("SimNetwork delivers bytes in order, in random pieces, and then the end", async () => {
+Deno.test("SimNetwork delivers bytes in order, in random chunks, followed by the end of the stream", async () => {
   const { clock, client, server } = await connectPair({ splitProbability: 0.5, latencyMsMax: 20 });
   let sent = "";
   for (let i = 0; i < 200; i++) {
@@ -60,7 +60,7 @@ Deno.test("SimNetwork.connect() is refused if nothing listens, and times out if 
     error instanceof NetworkError && error.code === code;
   await assert.rejects(connectTo("b", 81), hasCode("Refused"));
   await assert.rejects(connectTo("nowhere", 80), hasCode("AddressNotAvailable"));
-  network.cut("b", "a"); // the answer is lost
+  network.cut("b", "a"); // the response is lost
   const startMs = clock.nowMs();
   await assert.rejects(connectTo("b", 80), hasCode("Timeout"));
   assert.equal(clock.nowMs() - startMs, 50);
@@ -70,7 +70,7 @@ Deno.test("SimNetwork.connect() is refused if nothing listens, and times out if 
   assert.equal(await listener.accept(), null);
 });
 
-Deno.test("SimNetwork.listen() refuses a port in use, but accepts it after close", async () => {
+Deno.test("SimNetwork.listen() rejects a port in use, but accepts it after close", async () => {
   const { network, listener } = await connectPair();
   const b = network.host("b");
   await assert.rejects(b.listen({ host: "b", port: 80 }), /port is in use/);
@@ -94,7 +94,7 @@ Deno.test("SimNetwork.cut() delays one direction until it is healed", async () =
   assert.equal(await clock.settle(reading), "late");
 });
 
-Deno.test("SimNetwork resets a connection if its bytes can't pass for too long", async () => {
+Deno.test("SimNetwork resets a connection whose bytes are undeliverable for too long", async () => {
   const { clock, network, client } = await connectPair({ giveUpMs: 500 });
   network.partition(["a"], ["b"]);
   await client.write(bytesOf("lost"));
@@ -183,7 +183,7 @@ async function transcriptOf(seed: number): Promise<string> {
   return lines.join("\n");
 }
 
-Deno.test("SimNetwork has connections that receive and send without promises, in pieces", async () => {
+Deno.test("SimNetwork has connections that receive and send chunks without promises", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const options = { splitProbability: 0.5, windowBytes: 10, seed };
     const { clock, client, server } = await connectPair(options);
@@ -202,7 +202,7 @@ Deno.test("SimNetwork has connections that receive and send without promises, in
   }
 });
 
-Deno.test("SimNetwork gives the same transcript for the same seed, and a different one for another", async () => {
+Deno.test("SimNetwork produces the same transcript for the same seed, and a different one for another seed", async () => {
   const first = await transcriptOf(42);
   assert.ok(first.length > 1000);
   assert.equal(await transcriptOf(42), first);

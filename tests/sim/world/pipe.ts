@@ -10,7 +10,7 @@ import type { Timer } from "../../../world/event_loop.ts";
 import { NetworkError } from "../../../world/network.ts";
 import type { Random } from "../../../world/random.ts";
 
-/** What a pipe needs from the network. */
+/** The network's interface for a pipe. */
 export interface PipeOptions {
   clock: Clock;
   random: Random;
@@ -18,9 +18,9 @@ export interface PipeOptions {
   splitProbability: number;
   giveUpMs: number;
   latencyMs: () => number;
-  /** Whether something can be sent to the reader now. */
+  /** Whether the link to the reader is open. */
   passes: () => boolean;
-  /** Whether something can be sent to the writer now (acknowledgements, resets). */
+  /** Whether the link back to the writer is open, for acknowledgements and resets. */
   passesBack: () => boolean;
 }
 
@@ -41,7 +41,7 @@ export class Pipe {
   #arrived: Uint8Array[] = [];
   #arrivedStart = 0;
   #heldBytes = 0;
-  /** When the newest chunk in flight arrives. Later chunks never overtake it. */
+  /** Arrival time of the latest chunk in flight. Later chunks never overtake it. */
   #lastArrivalMs = 0;
   #ended = false;
   #endArrived = false;
@@ -73,7 +73,7 @@ export class Pipe {
     return new Promise((resolve, reject) => this.#writers.push({ resolve, reject }));
   }
 
-  /** Writes a part of `bytes` if there is room at once, mostly all of it. Returns how much. */
+  /** Writes a prefix of `bytes` without blocking, usually all of them. Returns the number of bytes written. */
   writeSome(bytes: Uint8Array): number {
     if (this.#writers.length > 0) return 0;
     const { random, splitProbability, windowBytes } = this.#options;
@@ -94,7 +94,7 @@ export class Pipe {
     });
   }
 
-  /** The writer closes the connection. The reader gets all written bytes and then the end. */
+  /** Closes the writer's side. The reader gets all written bytes, and then the end of the stream. */
   end(): void {
     if (this.#ended || this.#resetReason !== null) return;
     this.#ended = true;
@@ -104,7 +104,7 @@ export class Pipe {
     this.wake();
   }
 
-  /** The writer's program has died. With `tellPeer` its machine resets the connection. */
+  /** Called when the writer's process dies. With `tellPeer`, its host resets the connection. */
   abandonWriter(options: { tellPeer: boolean }): void {
     this.#writerGone = true;
     this.#queued = [];
@@ -112,7 +112,7 @@ export class Pipe {
     if (options.tellPeer && this.#options.passes()) this.#resetAfterLatency();
   }
 
-  /** The reader has closed the connection or died. Bytes that still arrive are answered with a reset. */
+  /** Called when the reader closes the connection or dies. Bytes that arrive later trigger a reset. */
   abandonReader(): void {
     this.#readerGone = true;
     this.#reader?.resolve(null);
@@ -191,9 +191,9 @@ export class Pipe {
     this.#releaseWriters();
   }
 
-  #finishRead(answer: () => void): void {
+  #finishRead(respond: () => void): void {
     this.#reader = null;
-    answer();
+    respond();
   }
 
   #releaseWriters(): void {

@@ -8,14 +8,14 @@ import { assert } from "../../../world/assert.ts";
 import type { Random } from "../../../world/random.ts";
 
 const TWO_POW_32 = 2 ** 32;
-/** How many numbers to discard at the start, so that the whole seed affects the whole state. */
+/** Number of initial outputs to discard, so that every bit of the seed affects the entire state. */
 const WARM_UP_DRAWS = 12;
 
 /**
  * {@link Random} as sfc32, Chris Doty-Humphrey's "small fast counting" generator from PractRand.
  *
- * `fork(name)` depends only on the seed and the name, not on earlier draws. So an additional draw in one part does not
- * change another part's numbers.
+ * `fork(name)` depends only on the seed and the name, not on earlier draws. An additional draw in one component
+ * therefore does not change the numbers of another.
  */
 export class SeededRandom implements Random {
   readonly seed: string;
@@ -57,7 +57,7 @@ export class SeededRandom implements Random {
       `${variant}${digits.slice(17, 20)}-${digits.slice(20, 32)}`;
   }
 
-  /** An independent generator for one part. The same seed and name give the same numbers. */
+  /** Returns an independent generator for one component. The same seed and name produce the same numbers. */
   fork(name: string): SeededRandom {
     return new SeededRandom(`${this.seed}/${name}`);
   }
@@ -67,7 +67,7 @@ export class SeededRandom implements Random {
     return this.nextU32() < probability * TWO_POW_32;
   }
 
-  /** A uniform number in [min, max), with fractions. */
+  /** Returns a uniformly distributed floating-point number in [min, max). */
   between(min: number, max: number): number {
     return min + (max - min) * (this.nextU32() / TWO_POW_32);
   }

@@ -1,5 +1,5 @@
 /**
- * A bucket in memory, with the faults of a real one. Without options it has none, and answers at once: so unit tests use it.
+ * An in-memory bucket with the faults of a real one. By default it has no faults and no latency, for unit tests.
  *
  * @module
  */
@@ -20,35 +20,37 @@ import {
 } from "../../../world/mod.ts";
 import { SeededRandom } from "./random.ts";
 
-/** What can happen to a request. */
+/** The faults that a request can have. */
 export type Fate =
-  /** 500 or 503. Nothing is done. */
+  /** Status 500 or 503. The request has no effect. */
   | "refused"
-  /** 403: the credentials have ended. */
+  /** Status 403, because the credentials have expired. */
   | "denied"
-  /** It is done, and the answer is lost or cut short. */
+  /** The request takes effect, but the response is lost or truncated. */
   | "lost"
-  /** The body of an upload ends early. Nothing is done. Of a batch of deletions, only every second one is done. */
+  /** An upload's body is truncated, and has no effect. A batch delete removes only every second object. */
   | "cut"
-  /** It is done and answered after a long time. */
+  /** The request takes effect and responds after a long delay. */
   | "slow"
-  /** It is done at once, and answered after a long time. */
+  /** The request takes effect immediately, but responds after a long delay. */
   | "slowResponse"
-  /** The caller gives up, and the request arrives long after that. */
+  /** The caller times out, and the request arrives long after that. */
   | "late"
-  /** It is done and answered, and arrives again long after that. */
+  /** The request succeeds, and a duplicate arrives much later. */
   | "repeated";
 
 /** One request. */
 export interface BucketRequest {
   readonly kind: "put" | "get" | "head" | "list" | "folders" | "delete" | "copy" | "nowMs";
-  /** Of a list: its prefix. Of a copy: the new name. Of a batch of deletions: all names, with spaces. */
+  /**
+   * The object name. For a list: the prefix. For a copy: the target. For a batch delete: all names, space-separated.
+   */
   readonly name: string;
-  /** Who sends it. */
+  /** The sender. */
   readonly from: string;
 }
 
-/** An object as the bucket keeps it. It is replaced, and never changed. */
+/** A stored object. It is immutable: a write replaces it. */
 export interface SimObject {
   readonly bytes: Uint8Array;
   readonly modifiedMs: number;
@@ -57,40 +59,42 @@ export interface SimObject {
 
 /** See {@link SimBucket}. */
 export interface SimBucketOptions {
-  /** Default: the time stands still at 2026-01-01, and nothing waits. */
+  /** Default: time is fixed at 2026-01-01, and requests have no latency. */
   clock?: Pick<Clock, "wallMs" | "after">;
   random?: SeededRandom;
 }
 
 const STILL_MS = Date.UTC(2026, 0, 1);
 
-/** The bucket itself. Each user gets an {@link ObjectStore} from {@link SimBucket.store}. A test may change all fields. */
+/**
+ * Owns the objects. Each client gets an {@link ObjectStore} from {@link SimBucket.store}. Tests may change all fields.
+ */
 export class SimBucket {
-  /** By name. Deleting one here is what a lifecycle rule does. */
+  /** Objects by name. Deleting an entry simulates a lifecycle rule. */
   readonly objects: Map<string, SimObject> = new Map();
-  /** How many requests of each kind were sent. */
+  /** Number of requests by kind. */
   readonly requests: Record<string, number> = {};
-  /** The probability of each fate, for each request. */
+  /** The probability of each fault per request. */
   chances: Partial<Record<Fate, number>> = {};
-  /** Decides the fate of a request before chance does. The request waits for a promise. */
+  /** Selects the fault of a request, and overrides `chances`. If it returns a promise, the request waits for it. */
   intercept: (request: BucketRequest) => Fate | undefined | Promise<Fate | undefined> = () =>
     undefined;
-  /** Called when a request has changed an object. `before`: what had its name. */
+  /** Called when a request has changed an object. `before` is the previous object with that name. */
   onChange: (request: BucketRequest, before: SimObject | undefined) => void = () => {};
-  /** Called when a request has a fate. */
+  /** Called when a fault is injected into a request. */
   onFate: (request: BucketRequest, fate: Fate) => void = () => {};
-  /** Each way, in milliseconds. */
+  /** One-way latency, in milliseconds. */
   latencyMs = { min: 0, max: 0 };
-  /** The "long time" of a {@link Fate}. */
+  /** The long delay of a {@link Fate}, in milliseconds. */
   longMs = { min: 60_000, max: 300_000 };
-  /** Lists lack the objects that are younger, in milliseconds. */
+  /** Listings omit objects that are younger than this, in milliseconds. */
   listLagMs = 0;
   pageObjectsMax = 1000;
-  /** How much its clock is wrong, in milliseconds. */
+  /** Clock skew of the object store, in milliseconds. */
   dateErrorMs = 0;
-  /** Its times are whole multiples of this. S3 has 1000. */
+  /** Timestamp granularity, in milliseconds. S3 has 1000. */
   dateStepMs = 1;
-  /** Whether it knows `If-None-Match`. */
+  /** Whether the store supports `If-None-Match`. */
   hasCreateOnly = true;
   hasChecksums = true;
   readonly #clock: SimBucketOptions["clock"];
@@ -101,18 +105,18 @@ export class SimBucket {
     this.#random = random;
   }
 
-  /** What its clock says. */
+  /** The current time by the object store's clock. */
   get nowMs(): number {
     const ms = (this.#clock?.wallMs() ?? STILL_MS) + this.dateErrorMs;
     return Math.floor(ms / this.dateStepMs) * this.dateStepMs;
   }
 
-  /** The names that begin with `prefix`, in order. */
+  /** Returns the names that start with `prefix`, in order. */
   names(prefix = ""): string[] {
     return [...this.objects.keys()].filter((name) => name.startsWith(prefix)).sort();
   }
 
-  /** Another bucket with the same objects and the same time, and without faults. */
+  /** Returns a copy with the same objects and the same time, but without faults. */
   copy(options: SimBucketOptions = {}): SimBucket {
     const copy = new SimBucket(options);
     for (const [name, object] of this.objects) copy.objects.set(name, object);
@@ -125,7 +129,7 @@ export class SimBucket {
     this.objects.set(name, { ...this.#mustFind(name), isArchived: true });
   }
 
-  /** The bucket as `from` uses it. */
+  /** Returns the object store for the client `from`. */
   store(from = "client"): ObjectStore {
     const send = <T>(kind: BucketRequest["kind"], name: string, work: () => T) =>
       this.#send({ kind, name, from }, work);
@@ -187,7 +191,7 @@ export class SimBucket {
     if (fate !== undefined) this.onFate(request, fate);
     const failure = (kind: "denied" | "unavailable") =>
       new ObjectStoreError(kind, `${request.kind} ${request.name}: ${fate} (simulated)`);
-    // Nobody waits for the answer to a request that arrives late.
+    // No caller waits for the response to a late request.
     if (fate === "late" || fate === "repeated") this.#wait(this.longMs).then(work).catch(ignore);
     await this.#wait(fate === "slow" ? this.longMs : this.latencyMs);
     if (fate === "denied") throw failure("denied");
@@ -197,7 +201,7 @@ export class SimBucket {
       return work();
     } finally {
       await this.#wait(fate === "slowResponse" ? this.longMs : this.latencyMs);
-      // deno-lint-ignore no-unsafe-finally -- a lost answer hides the result, also an error
+      // deno-lint-ignore no-unsafe-finally -- a lost response hides the result, even an error
       if (fate === "lost") throw failure("unavailable");
     }
   }
@@ -251,7 +255,7 @@ export class SimBucket {
   }
 }
 
-/** Copies each piece before it asks for the next one. */
+/** Collects a body. Copies each chunk before it requests the next one. */
 async function collect(body: ObjectBody): Promise<Uint8Array> {
   if (body instanceof Uint8Array) return new Uint8Array(body);
   const pieces: Uint8Array[] = [];

@@ -5,7 +5,7 @@ import { type Fate, SimBucket } from "./sim_bucket.ts";
 
 const BYTES = Uint8Array.of(1, 2, 3, 4);
 
-Deno.test("SimBucket keeps objects, and reads their ranges", async () => {
+Deno.test("SimBucket stores objects, and reads ranges of them", async () => {
   const store = new SimBucket().store();
   await store.put("a/b", BYTES, { isCreateOnly: true });
   await assert.rejects(store.put("a/b", BYTES, { isCreateOnly: true }), { kind: "exists" });
@@ -16,7 +16,7 @@ Deno.test("SimBucket keeps objects, and reads their ranges", async () => {
   await assert.rejects(store.get("a/b", { bytesMax: 2 ** 26 }), { kind: "missing" });
 });
 
-Deno.test("SimBucket lists in pages, and may leave out the newest objects", async () => {
+Deno.test("SimBucket paginates listings, and may omit the newest objects", async () => {
   const bucket = Object.assign(new SimBucket(), { pageObjectsMax: 1, listLagMs: 10 });
   for (const name of ["b", "a", "c"]) {
     bucket.dateErrorMs += 10;
@@ -26,8 +26,8 @@ Deno.test("SimBucket lists in pages, and may leave out the newest objects", asyn
   assert.deepEqual(listed, ["a", "b"]);
 });
 
-Deno.test("SimBucket does with a request what its fate says", async () => {
-  // Whether the answer is good, and how often it was done by then and in the end.
+Deno.test("SimBucket applies each kind of fault to a request", async () => {
+  // Whether the request succeeds, and how often it has taken effect by the response and at the end.
   const expected: Record<Fate, [boolean, number, number]> = {
     refused: [false, 0, 0],
     denied: [false, 0, 0],

@@ -17,21 +17,21 @@ import {
 import { type SimDescriptor, SimInode } from "./sim_disk_inode.ts";
 import type { InFlightWrite, SimDrive } from "./sim_drive.ts";
 
-/** Operations that can be made to fail. */
+/** Operations that support fault injection. */
 export type FaultyOp = "open" | "allocate" | "write" | "sync" | "read" | "remove" | "punch";
 
-/** A fault that will happen later. */
+/** A scheduled fault. */
 export interface DiskFault {
   op: FaultyOp;
   code: DiskError["code"];
-  /** How many calls of this kind succeed first. Default 0: the next one fails. */
+  /** Number of calls of this kind that succeed first. Default: 0, so the next call fails. */
   after?: number;
-  /** How many calls fail then. Default 1. */
+  /** Number of calls that then fail. Default: 1. */
   times?: number;
-  /** Only operations on this file count. */
+  /** Restricts the fault to operations on this file. */
   file?: string;
   /**
-   * For `open`, `allocate` and `remove`: how many of their system calls have had their effect. Default 0: none.
+   * For `open`, `allocate` and `remove`: the number of system calls that take effect before the failure. Default: 0.
    *
    * | step | `allocate` | `open` | `remove` |
    * | ---- | ---------- | ------ | -------- |
@@ -41,19 +41,19 @@ export interface DiskFault {
   step?: 0 | 1 | 2;
 }
 
-/** Steps that {@link Disk.sync} takes for each file. Several commits are done meanwhile. */
+/** Number of steps that {@link Disk.sync} takes per file. Several commits complete in that time. */
 const SYNC_STEPS = 8;
 
-/** A simulated drive's error. */
+/** Creates an error of a simulated drive. */
 export function simError(op: DiskError["op"], code: DiskError["code"], file: string): DiskError {
   return new DiskError(op, code, file, `Can't ${op} ${file}: ${code} (simulated).`);
 }
 
 class SimFile implements DiskFile {
   closed = false;
-  /** Commits sync through this one. */
+  /** The descriptor that commits sync through. */
   readonly descriptor: SimDescriptor;
-  /** {@link Disk.sync} does so through this one. */
+  /** The descriptor that {@link Disk.sync} syncs through. */
   readonly second: SimDescriptor;
   constructor(readonly name: string, readonly handle: number, readonly inode: SimInode) {
     this.sizeBytes = inode.sizeBytes;
@@ -89,7 +89,7 @@ export class SimDisk implements Disk {
     this.#dead = true;
   }
 
-  /** The process notices that its files were deleted. */
+  /** Notifies the process that its files were deleted. */
   noticeLoss(): void {
     if (!this.#dead && !this.#closed) this.#onLost(simError("open", "NotFound", "data"));
   }
@@ -144,7 +144,7 @@ export class SimDisk implements Disk {
       }
       const fault = this.#drive.maybeFault("allocate", name, 2);
       if (tail !== undefined) {
-        // A copy: the inode keeps it, and a flipped bit must not reach the caller's buffer.
+        // Copied, because the inode keeps the bytes, and a flipped bit must not reach the caller's buffer.
         inode.write(sizeBytes - tail.length, tail.slice(0, fault ? tail.length >> 1 : tail.length));
       }
       if (fault) throw fault;
@@ -208,7 +208,7 @@ export class SimDisk implements Disk {
         for (const [index, file] of syncs.entries()) {
           this.#mustSync(file as SimFile, (file as SimFile).descriptor);
           const { inode } = file as SimFile;
-          // It need not cover writes beside the commit that were not done when it began.
+          // The sync need not cover background writes that were incomplete when it started.
           if (inode.writes === begun[index]) inode.sync();
           else inode.syncFirst(begun[index]!);
         }
@@ -282,7 +282,7 @@ export class SimDisk implements Disk {
       this.#maybeFail("write", name);
       this.#drive.mustHaveCapacity("write", name, bytes.length);
       inode.replace(bytes.slice());
-      // If the new file can't be synced, the former one is still there.
+      // If the new file can't be synced, the old file remains.
       const fault = this.#drive.maybeFault("sync", name);
       if (fault) throw simError("write", fault.code, name);
       await this.#pass();
@@ -330,7 +330,7 @@ export class SimDisk implements Disk {
     }
   }
 
-  /** Throws if a sync of this file fails, or if the system has lost writes and this descriptor wasn't told yet. */
+  /** Throws if a sync of this file fails, or if lost writes have not been reported to this descriptor yet. */
   #mustSync({ inode, name }: SimFile, descriptor: SimDescriptor): void {
     const fault = this.#drive.maybeFault("sync", name);
     if (fault) this.#drive.failSync(inode);
@@ -350,7 +350,7 @@ export class SimDisk implements Disk {
     if (this.#failedSync !== null) throw this.#failedSync;
   }
 
-  /** Lets a step's time pass. If the process has died, this never returns, so its calls have no further effect. */
+  /** Waits for one step. Never returns if the process has died, so its calls have no further effect. */
   async #pass(): Promise<void> {
     await this.#drive.pass();
     if (this.#dead) await new Promise<never>(() => {});
@@ -398,7 +398,7 @@ function checkUnchanged(bytes: Uint8Array, buffer: Uint8Array, bufferOffset: num
   );
 }
 
-/** Compares whole words where possible. Otherwise simulations would spend most of their time here. */
+/** Compares word by word where possible. Otherwise simulations would spend most of their time here. */
 function areEqual(a: Uint8Array, b: Uint8Array): boolean {
   const words = (a.byteOffset | b.byteOffset) % 4 === 0 ? a.length >> 2 : 0;
   const left = words === 0 ? a : new Uint32Array(a.buffer, a.byteOffset, words);

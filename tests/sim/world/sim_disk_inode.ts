@@ -12,7 +12,7 @@ export const SECTOR_BYTES = 512;
 /** The page cache reads and drops whole pages. */
 const PAGE_BYTES = 4096;
 
-/** What a power loss does to unsynced writes. */
+/** The effect of a power loss on unsynced writes. */
 export type CrashMode =
   /** All of them are lost. */
   | "lost"
@@ -20,7 +20,7 @@ export type CrashMode =
   | "kept"
   /** Each sector keeps any of its versions, or a version that is torn at any byte. */
   | "sectors"
-  /** Some first writes are kept, the next one is torn, and the rest are lost. */
+  /** A prefix of the writes is kept, the next write is torn, and the remainder is lost. */
   | "prefix"
   /** Each write is kept or lost independently, so a later one may survive without an earlier one. */
   | "subset";
@@ -30,12 +30,12 @@ interface PendingWrite {
   bytes: Uint8Array;
 }
 
-/** An open file, as far as the system remembers which lost writes it was told of. */
+/** A file descriptor. It tracks which write errors have been reported to it. */
 export interface SimDescriptor {
   lossesTold: number;
 }
 
-/** Bytes with a length. The bytes after it are always zero, so a file that grows reads as zeroes there. */
+/** A growable buffer. Bytes beyond its length are always zero, so an extended file reads as zeroes there. */
 class Content {
   bytes = new Uint8Array(0);
   size = 0;
@@ -63,36 +63,36 @@ class Content {
 
 /** One simulated file, independent of its name. */
 export class SimInode {
-  /** What readers see: the page cache. */
+  /** The page cache, which readers see. */
   readonly #cached = new Content();
-  /** What is certainly on the disk. */
+  /** The content that is guaranteed to be on the disk. */
   readonly #durable = new Content();
   /** Writes since the last sync, in order. */
   #pending: PendingWrite[] = [];
-  /** Lengths since the last sync, in order. */
+  /** File lengths since the last sync, in order. */
   #pendingSizes: number[] = [];
   /** Number of writes that are no longer pending. */
   #settled = 0;
   /** A sync has failed, so the cache may contain bytes that will never reach the disk. */
   isUnbacked = false;
   /**
-   * Pages from which nothing reaches the disk any more, until the cache drops them. ext4 forgets to mark a block as written
-   * if its first write has failed, and the next one has not.
+   * Pages whose writes no longer reach the disk, until the cache drops them. ext4 fails to mark a block as written if
+   * its first write fails and the next one succeeds.
    */
   readonly #deadPages = new Set<number>();
-  /** The file was read again since writes were lost. */
+  /** Whether the file was reloaded from disk since writes were lost. */
   #isReloaded = false;
-  /** How often unsynced writes were lost, and whether any descriptor was told of the last time. */
+  /** Number of writeback errors, and whether the last one was reported to any descriptor. */
   #losses = 0;
   #isLossTold = true;
-  /** Pages without blocks. Unlike their content, this survives a power loss at once. */
+  /** Pages without allocated blocks. Unlike their content, this state is durable immediately. */
   readonly #holes = new Set<number>();
 
   get holeBytes(): number {
     return this.#holes.size * PAGE_BYTES;
   }
 
-  /** Bytes of the holes that a range touches. */
+  /** Returns the size of the holes that a range overlaps, in bytes. */
   holeBytesIn(offset: number, length: number): number {
     if (this.#holes.size === 0) return 0;
     let bytes = 0;
@@ -102,7 +102,7 @@ export class SimInode {
     return bytes;
   }
 
-  /** Zeroes a range like an unsynced write, and frees its whole pages. */
+  /** Zeroes a range like an unsynced write, and frees the pages that it covers completely. */
   punch(offset: number, length: number): void {
     assert(offset + length <= this.sizeBytes, "a hole is inside its file");
     this.write(offset, new Uint8Array(length));
@@ -110,7 +110,7 @@ export class SimInode {
     for (let page = Math.ceil(offset / PAGE_BYTES); page < end; page++) this.#holes.add(page);
   }
 
-  /** Allocates the pages that a range touches. */
+  /** Allocates the pages that a range overlaps. */
   fill(offset: number, length: number): void {
     for (let page = Math.floor(offset / PAGE_BYTES); page * PAGE_BYTES < offset + length; page++) {
       this.#holes.delete(page);
@@ -122,8 +122,8 @@ export class SimInode {
   }
 
   /**
-   * As Linux does it (lib/errseq.c): each descriptor is told once of a loss since it was opened. One that is opened later
-   * is told only if nobody was before.
+   * Follows Linux (lib/errseq.c): each descriptor reports a writeback error since its open once. A descriptor that is
+   * opened later reports the error only if no other descriptor has.
    */
   openDescriptor(): SimDescriptor {
     return { lossesTold: this.#isLossTold ? this.#losses : this.#losses - 1 };
@@ -178,7 +178,7 @@ export class SimInode {
     return this.#settled + this.#pending.length;
   }
 
-  /** Makes only the first `writes` writes durable: a sync need not cover what is written after it has begun. */
+  /** Makes only the first `writes` writes durable, because a sync need not cover writes that follow its start. */
   syncFirst(writes: number): void {
     const synced = this.#pending.splice(0, Math.max(0, writes - this.#settled));
     for (const { offset, bytes } of synced) this.#persist(offset, bytes);
@@ -186,9 +186,9 @@ export class SimInode {
   }
 
   /**
-   * Simulates that the system can't write to the disk, as on Linux. Any part of the unsynced writes reaches the disk, and
-   * the cache marks all of them as clean. A later sync does not write them again, although readers still see them. The
-   * file's length isn't lost with the pages: it is in the file system's journal.
+   * Simulates a writeback error as on Linux. An arbitrary subset of the unsynced writes reaches the disk, and the cache
+   * marks all of them as clean. A later sync does not retry them, although readers still see them. The file's length
+   * survives, because it is in the file system's journal.
    */
   failSync(random: Random): void {
     const pages = pagesOf(this.#pending);
@@ -202,9 +202,7 @@ export class SimInode {
     this.#isLossTold = false;
   }
 
-  /**
-   * Replaces random pages without unsynced writes by their content on the disk. Returns whether readers see a change.
-   */
+  /** Reloads random clean pages from the disk. Returns whether readers see a change. */
   dropCleanPages(random: Random): boolean {
     if (!this.isUnbacked || this.#pendingSizes.length > 0) return false;
     const dirty = pagesOf(this.#pending);
@@ -230,8 +228,8 @@ export class SimInode {
   }
 
   /**
-   * Syncs, and then the cache drops nearly everything: the system keeps a page if another program reads it at that moment,
-   * which no program does each time. If that is a dead one, nothing helps, so it isn't simulated.
+   * Syncs, and then drops nearly all cached pages. The kernel keeps a page that another program is reading, which no
+   * program does every time. There is no defense if that is a dead page, so that case isn't simulated.
    */
   reload(random: Random): void {
     this.sync();
@@ -259,7 +257,7 @@ export class SimInode {
     this.#deadPages.clear();
   }
 
-  /** Writes to the disk, except from dead pages. */
+  /** Writes to the disk, except for dead pages. */
   #persist(offset: number, bytes: Uint8Array): void {
     if (this.#deadPages.size === 0) return this.#durable.write(offset, bytes);
     for (let at = 0; at < bytes.length;) {
@@ -287,7 +285,7 @@ export class SimInode {
     return this.#cached.bytes.slice(0, this.#cached.size);
   }
 
-  /** Replaces the whole content, durably. */
+  /** Replaces the entire content durably. */
   replace(bytes: Uint8Array): void {
     this.#forgetPending();
     this.#holes.clear();
@@ -337,7 +335,7 @@ export class SimInode {
         return;
       }
       case "sectors":
-        for (const versions of piecesBySector(pending).values()) {
+        for (const versions of slicesBySector(pending).values()) {
           const whole = random.below(versions.length + 1);
           for (const { offset, bytes } of versions.slice(0, whole)) {
             this.#persist(offset, bytes);
@@ -361,8 +359,8 @@ function pagesOf(writes: readonly PendingWrite[]): Set<number> {
   return pages;
 }
 
-/** Splits writes at sector boundaries. Returns each sector's pieces in order. */
-function piecesBySector(writes: PendingWrite[]): Map<number, PendingWrite[]> {
+/** Splits writes at sector boundaries. Returns each sector's slices in order. */
+function slicesBySector(writes: PendingWrite[]): Map<number, PendingWrite[]> {
   const sectors = new Map<number, PendingWrite[]>();
   for (const { offset, bytes } of writes) {
     let at = 0;

@@ -32,7 +32,7 @@ export interface InFlightWrite {
   bytes: Uint8Array;
 }
 
-/** How long a process takes to notice that its files were deleted, milliseconds. */
+/** Time until a process detects that its files were deleted, in milliseconds. */
 const LOSS_NOTICED_MS = 2000;
 
 const CRASH_MODES: readonly CrashMode[] = [
@@ -46,19 +46,19 @@ const CRASH_MODES: readonly CrashMode[] = [
   "subset",
 ];
 
-/** The simulated hardware. */
+/** The simulated hardware. It owns the files, and outlives the processes that mount it. */
 export class SimDrive {
   readonly #clock: Clock;
   readonly #random: Random;
   /** Duration of each step of an operation. May change at any time, for example to simulate a disk that hangs. */
   latencyMs: { min: number; max: number };
-  /** Makes each read take so many more steps. May change at any time. */
+  /** Number of additional steps per read. May change at any time. */
   extraReadSteps = 0;
-  /** How many operations were made to fail. */
+  /** Number of injected failures. */
   failures = 0;
   /** May change at any time, to simulate a disk that fills up or gets free space again. */
   capacityBytes: number;
-  /** False: like a file system that can't punch holes. */
+  /** If false, simulates a file system that can't punch holes. */
   canPunch = true;
   /** The directory as processes see it. */
   #names = new Map<string, SimInode>();
@@ -170,7 +170,7 @@ export class SimDrive {
     this.#inode(name).flipBit(byteOffset, bit);
   }
 
-  /** Truncates a file without its owner's knowledge. */
+  /** Truncates a file without notifying the process. */
   cutFile(name: string, sizeBytes: number): void {
     const inode = this.#inode(name);
     inode.replace(inode.copy().subarray(0, sizeBytes));
@@ -199,7 +199,7 @@ export class SimDrive {
     this.#durableNames.set(name, inode);
   }
 
-  /** Deletes a file without its owner's knowledge. */
+  /** Deletes a file without notifying the process. */
   loseFile(name: string): void {
     this.#names.delete(name);
     this.#durableNames.delete(name);
@@ -207,8 +207,8 @@ export class SimDrive {
   }
 
   /**
-   * Takes a file away while no process runs, as if its disk were not mounted. Returns what brings it back, unless there is
-   * another file of that name by then.
+   * Hides a file while no process runs, as if its disk were not mounted. Returns a function that restores the file,
+   * unless another file has its name by then.
    */
   hideFile(name: string): () => void {
     const inode = this.#inode(name);
@@ -223,7 +223,7 @@ export class SimDrive {
     };
   }
 
-  /** The system writes unsynced data to the disk by itself, and fails. Whoever syncs the file next learns of it. */
+  /** Simulates a failed background writeback. The next sync of the file reports the error. */
   failWriteBack(): void {
     const dirty = [...this.#names.values()].filter((inode) => !inode.isSynced);
     if (dirty.length > 0) this.failSync(dirty[this.#random.below(dirty.length)]!);
@@ -269,7 +269,7 @@ export class SimDrive {
     this.#pendingNames = [];
   }
 
-  /** @internal The pending error for this operation, if there is one. */
+  /** @internal Returns the pending error for this operation, if any. */
   maybeFault(op: FaultyOp, file: string, step = 0): DiskError | null {
     for (const fault of this.#faults) {
       if (fault.op !== op || fault.step !== step) continue;

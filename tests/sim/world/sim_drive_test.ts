@@ -187,7 +187,7 @@ Deno.test("SimDrive.fail() of a sync loses unsynced writes, even if a later sync
   assert(lost > 10, String(lost));
 });
 
-Deno.test("SimInode tells each descriptor once of lost writes, and a later one only if nobody was told", () => {
+Deno.test("SimInode reports lost writes once per descriptor, and to a later descriptor only if they are unreported", () => {
   const inode = new SimInode();
   const [first, second] = [inode.openDescriptor(), inode.openDescriptor()];
   inode.failSync(new SeededRandom(1));
@@ -199,7 +199,7 @@ Deno.test("SimInode tells each descriptor once of lost writes, and a later one o
   assert(!inode.tellsOfLoss(second));
 });
 
-Deno.test("Disk (simulated) takes no changes after a failed sync", async () => {
+Deno.test("Disk (simulated) rejects changes after a failed sync", async () => {
   const drive = makeDrive(1);
   const disk = drive.mount();
   const file = await disk.open("a", { create: true });
@@ -263,7 +263,7 @@ Deno.test("SimDrive.dropCleanPages() reveals only what a failed sync did not wri
   assert(shown > 0);
 });
 
-Deno.test("SimDrive may lose what is written where a write was lost, unless the file is read again first", async () => {
+Deno.test("SimDrive may lose a write to the location of a lost write, unless the file is reloaded first", async () => {
   for (const isReloaded of [true, false]) {
     let lost = 0;
     for (let seed = 0; seed < 40; seed++) {

@@ -1,6 +1,6 @@
 /**
- * A simulated file of any size that keeps only the pages that were written. Other pages read as zeroes, but count as used
- * space until they are punched. Each write is durable at once.
+ * A simulated file of any size that stores only the pages that were written. Other pages read as zeroes, but count as
+ * used space until they are punched. Each write is durable immediately.
  *
  * @module
  */
@@ -9,18 +9,18 @@ import { SimInode } from "./sim_disk_inode.ts";
 
 const PAGE_BYTES = 4096;
 
-/** For the old data of an aged cluster. `SimDrive.putInode()` adds it to a drive. */
+/** Holds the old data of an aged cluster. `SimDrive.putInode()` adds it to a drive. */
 export class SparseInode extends SimInode {
   #sizeBytes = 0;
-  /** By page number. */
+  /** Written pages by page number. */
   #pages: Map<number, Uint8Array> | null = null;
-  /** The written bytes that `#pages` doesn't have yet. Most files never get more. */
+  /** The initial bytes, until they are moved to `#pages`. Most files are never written again. */
   readonly #first: { offset: number; bytes: Uint8Array };
   /** Punched ranges of whole pages. They don't overlap. */
   #holes: [start: number, end: number][] = [];
   #holeBytes = 0;
 
-  /** The file ends with `bytes`, which begin at `offset`. */
+  /** Creates a file that ends with `bytes`, which start at `offset`. */
   constructor(offset: number, bytes: Uint8Array) {
     super();
     this.#first = { offset, bytes };
@@ -102,7 +102,7 @@ export class SparseInode extends SimInode {
   }
 }
 
-/** Bytes at their place in a file. */
+/** Bytes and their offset in a file. */
 interface Placed {
   readonly offset: number;
   readonly bytes: Uint8Array;

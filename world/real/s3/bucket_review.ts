@@ -13,7 +13,7 @@ import { elementsIn, textIn } from "./xml.ts";
 /** Storage classes from which an object must be restored before it can be read. */
 export const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
 
-const LIFECYCLE_ADVICE = 'Add the lifecycle rule of "Credentials and rights" in OPERATIONS.md';
+const LIFECYCLE_ADVICE = "Add the lifecycle rule from docs/operating/buckets.md";
 
 /** Describes the lifecycle rules that delete or archive objects under `prefix`. Empty if access is denied. */
 export async function harmfulRules(client: S3Client, prefix: string): Promise<string[]> {

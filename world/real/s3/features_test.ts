@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { makeSelfSigned } from "../../../tests/cluster/certificates.ts";
 import { inFolder, testThatNeeds } from "../../../tests/helpers/world/mod.ts";
 import { crc32cByTables, patternOf } from "../../../tests/helpers/world/object_store_contract.ts";
-import { PlayedS3, type Quirk, s3Refusal } from "../../../tests/helpers/world/played_s3.ts";
+import { FakeS3, type Quirk, s3ErrorResponse } from "../../../tests/helpers/world/fake_s3.ts";
 import { RealClock } from "../clock.ts";
 import { S3Store } from "./store.ts";
 
@@ -25,7 +25,7 @@ class TestClock extends RealClock {
 }
 
 function open(
-  server: PlayedS3,
+  server: FakeS3,
   variables: Record<string, string> = {},
   { clock = new TestClock(), partBytes = 4 } = {},
 ): S3Store & AsyncDisposable {
@@ -53,26 +53,27 @@ const hasChecksum = (headers: Headers) =>
 /** As on AWS, requests that create an object require the header, and all others must omit it. */
 const requiresEncryption: Quirk = ({ headers, method, query }) => {
   const creates = query.has("uploads") || (method === "PUT" && !query.has("uploadId"));
-  if (creates) return !headers.has(SSE) && s3Refusal(403, "AccessDenied");
-  return headers.has(SSE) && s3Refusal(400, "InvalidArgument");
+  if (creates) return !headers.has(SSE) && s3ErrorResponse(403, "AccessDenied");
+  return headers.has(SSE) && s3ErrorResponse(400, "InvalidArgument");
 };
 
 const QUIRKS: Readonly<Record<string, Quirk>> = {
   "refuses checksum headers, also in HEAD": ({ headers }) =>
-    hasChecksum(headers) && s3Refusal(400, "InvalidArgument", "unsupported header"),
+    hasChecksum(headers) && s3ErrorResponse(400, "InvalidArgument", "unsupported header"),
   "refuses checksums and conditions with 501": ({ headers }) =>
-    (hasChecksum(headers) || headers.has("if-none-match")) && s3Refusal(501, "NotImplemented"),
+    (hasChecksum(headers) || headers.has("if-none-match")) &&
+    s3ErrorResponse(501, "NotImplemented"),
   "requires Content-MD5": ({ body, headers, method }) =>
     method === "PUT" && body.length > 0 && !headers.has("content-md5") &&
-    s3Refusal(400, "InvalidRequest", "Object Lock needs Content-MD5"),
+    s3ErrorResponse(400, "InvalidRequest", "Object Lock needs Content-MD5"),
   "responds with 403 for missing objects": ({ exists, key, method }) =>
-    key !== "" && !exists && /GET|HEAD/.test(method) && s3Refusal(403, "AccessDenied"),
+    key !== "" && !exists && /GET|HEAD/.test(method) && s3ErrorResponse(403, "AccessDenied"),
   "requires an encryption header": requiresEncryption,
 };
 
 for (const [name, quirk] of Object.entries(QUIRKS)) {
   Deno.test(`S3Store needs no setting for an object store that ${name}`, async () => {
-    await using server = new PlayedS3(quirk);
+    await using server = new FakeS3(quirk);
     await using store = open(server);
     await useFully(store);
     const before = server.requests.length;
@@ -82,20 +83,20 @@ for (const [name, quirk] of Object.entries(QUIRKS)) {
 }
 
 Deno.test("S3Store reports a denied object as missing only if a listing lacks it", async () => {
-  await using server = new PlayedS3(({ key }) => key !== "" && s3Refusal(403, "AccessDenied"));
+  await using server = new FakeS3(({ key }) => key !== "" && s3ErrorResponse(403, "AccessDenied"));
   server.objects.set("prod/a", ONE).set("prod/bb", ONE);
   await using store = open(server);
   const denied = { kind: "denied", advice: /s3:GetObject/ };
   await assert.rejects(store.head("a"), denied);
   await assert.rejects(store.get("a", WHOLE), denied);
   assert.equal(await store.head("b"), null);
-  server.quirk = () => s3Refusal(403, "AccessDenied");
+  server.quirk = () => s3ErrorResponse(403, "AccessDenied");
   await assert.rejects(store.head("b"), { kind: "denied", advice: /s3:ListBucket/ });
   await assert.rejects(store.get("b", WHOLE), denied);
 });
 
 Deno.test("S3Store lists only names after `after`, even if the server returns more", async () => {
-  await using server = new PlayedS3();
+  await using server = new FakeS3();
   server.objects.set("prod/a", ONE).set("prod/b", ONE);
   await using store = open(server);
   const { objects } = await store.list("", { after: "a" });
@@ -103,8 +104,10 @@ Deno.test("S3Store lists only names after `after`, even if the server returns mo
 });
 
 Deno.test("S3Store never guesses a weaker encryption than the bucket's default", async () => {
-  await using server = new PlayedS3((request) =>
-    request.query.has("encryption") ? s3Refusal(403, "AccessDenied") : requiresEncryption(request)
+  await using server = new FakeS3((request) =>
+    request.query.has("encryption")
+      ? s3ErrorResponse(403, "AccessDenied")
+      : requiresEncryption(request)
   );
   const clock = new TestClock();
   await using store = open(server, {}, { clock });
@@ -122,7 +125,7 @@ Deno.test("S3Store never guesses a weaker encryption than the bucket's default",
 });
 
 Deno.test("S3Store sends the KMS key with uploads, multipart uploads and copies", async () => {
-  await using server = new PlayedS3(requiresEncryption);
+  await using server = new FakeS3(requiresEncryption);
   await using store = open(server, { WALRUS_S3_KMS_KEY_ID: "alias/walrus" });
   await useFully(store);
   const sent = server.requests.filter(({ headers }) => headers.has(SSE))
@@ -139,7 +142,7 @@ Deno.test("S3Store sends only the headers that the settings allow", async () => 
     [{ WALRUS_S3_ENCRYPTION: "AES256" }, ["crc32c", "checksum-mode", "if-none-match", SSE]],
   ];
   for (const [variables, expected] of cases) {
-    await using server = new PlayedS3();
+    await using server = new FakeS3();
     await using store = open(server, variables);
     await useFully(store);
     const names = server.requests.flatMap(({ headers }) => [...headers.keys()]);
@@ -150,8 +153,8 @@ Deno.test("S3Store sends only the headers that the settings allow", async () => 
 });
 
 Deno.test("S3Store keeps its checksum algorithm after an unrelated rejection", async () => {
-  await using server = new PlayedS3(({ key }) =>
-    key === "prod/a" && s3Refusal(400, "InvalidRequest")
+  await using server = new FakeS3(({ key }) =>
+    key === "prod/a" && s3ErrorResponse(400, "InvalidRequest")
   );
   await using store = open(server);
   await assert.rejects(store.put("a", ONE));
@@ -161,23 +164,25 @@ Deno.test("S3Store keeps its checksum algorithm after an unrelated rejection", a
 
 Deno.test("S3Store names the setting or permission that caused a rejection", async () => {
   const cases: [Response, RegExp, Record<string, string>?][] = [
-    [s3Refusal(403, "SecondLevelDomainForbidden"), /WALRUS_S3_ADDRESSING_STYLE=virtual/],
-    [s3Refusal(400, "InvalidRequest", "needs Content-MD5"), /Set WALRUS_S3_CHECKSUM/],
-    [s3Refusal(400, "KMS.NotFoundException"), /WALRUS_S3_KMS_KEY_ID/],
-    [s3Refusal(403, "AccessDenied"), /s3:PutObject.*WALRUS_S3_ENCRYPTION/],
-    [s3Refusal(403, "InvalidAccessKeyId"), /access key/],
+    [s3ErrorResponse(403, "SecondLevelDomainForbidden"), /WALRUS_S3_ADDRESSING_STYLE=virtual/],
+    [s3ErrorResponse(400, "InvalidRequest", "needs Content-MD5"), /Set WALRUS_S3_CHECKSUM/],
+    [s3ErrorResponse(400, "KMS.NotFoundException"), /WALRUS_S3_KMS_KEY_ID/],
+    [s3ErrorResponse(403, "AccessDenied"), /s3:PutObject.*WALRUS_S3_ENCRYPTION/],
+    [s3ErrorResponse(403, "InvalidAccessKeyId"), /access key/],
     [new Response("<html>", { status: 413 }), /16 MiB/],
     [new Response("<html>", { status: 403 }), /NO_PROXY/, { https_proxy: "http://proxy" }],
   ];
   for (const [response, advice, variables] of cases) {
-    await using server = new PlayedS3(() => response.clone());
+    await using server = new FakeS3(() => response.clone());
     await using store = open(server, variables);
     await assert.rejects(store.put("a", ONE), { advice });
   }
 });
 
 Deno.test("S3Store uses virtual-hosted-style addressing for an endpoint if configured", async () => {
-  await using server = new PlayedS3(({ isVirtual }) => !isVirtual && s3Refusal(403, "Forbidden"));
+  await using server = new FakeS3(({ isVirtual }) =>
+    !isVirtual && s3ErrorResponse(403, "Forbidden")
+  );
   await using store = open(server, {
     AWS_ENDPOINT_URL_S3: `http://localhost:${server.port}`,
     WALRUS_S3_ADDRESSING_STYLE: "virtual",
@@ -192,7 +197,7 @@ testThatNeeds("openssl")(
       const own = await makeSelfSigned(`${folder}/own`);
       const other = await makeSelfSigned(`${folder}/other`);
       const [cert, key] = [own.certificate, own.key].map((path) => Deno.readTextFileSync(path));
-      await using server = new PlayedS3(undefined, { cert: cert!, key: key! });
+      await using server = new FakeS3(undefined, { cert: cert!, key: key! });
       const refused = [
         {},
         { AWS_CA_BUNDLE: other.certificate },
@@ -217,7 +222,7 @@ testThatNeeds("openssl")(
 );
 
 Deno.test("S3Store.review() reports configuration that retains deleted data", async () => {
-  await using server = new PlayedS3();
+  await using server = new FakeS3();
   await using store = open(server);
   const problems = async () =>
     (await store.review("scratch")).filter(({ status }) => status !== "ok")
@@ -247,14 +252,14 @@ Deno.test("S3Store.review() reports configuration that retains deleted data", as
     /^fail .* deletes objects after 30 days\nwarn Object Lock .* 2 years/,
   );
   server.quirk = ({ key, method }) =>
-    (key === "" || method === "DELETE") && s3Refusal(403, "AccessDenied");
+    (key === "" || method === "DELETE") && s3ErrorResponse(403, "AccessDenied");
   assert.match(await problems(), /^warn abort a multipart[^]*not checked: versioning/);
-  server.quirk = ({ query }) => query.has("versioning") && s3Refusal(429, "TooManyRequests");
+  server.quirk = ({ query }) => query.has("versioning") && s3ErrorResponse(429, "TooManyRequests");
   await assert.rejects(store.review("scratch"), /429/, "it must not report that versioning is off");
 });
 
 Deno.test("S3Store.deleteVersions() deletes nothing outside its prefix", async () => {
-  await using server = new PlayedS3(({ method }) => {
+  await using server = new FakeS3(({ method }) => {
     if (method === "DELETE") server.configuration.versions = "";
     return undefined;
   });
@@ -269,13 +274,13 @@ Deno.test("S3Store.deleteVersions() deletes nothing outside its prefix", async (
 });
 
 /** A server with 40 objects, and their names. */
-function serverWithObjects(quirk?: Quirk): { server: PlayedS3; names: string[] } {
-  const server = new PlayedS3(quirk), names = Array.from({ length: 40 }, (_, n) => `a&<${n}`);
+function serverWithObjects(quirk?: Quirk): { server: FakeS3; names: string[] } {
+  const server = new FakeS3(quirk), names = Array.from({ length: 40 }, (_, n) => `a&<${n}`);
   for (const name of names) server.objects.set(`prod/${name}`, ONE);
   return { server, names };
 }
 
-const countOf = ({ requests }: PlayedS3, wanted: string) =>
+const countOf = ({ requests }: FakeS3, wanted: string) =>
   requests.filter(({ method }) => method === wanted).length;
 
 Deno.test("S3Store.deleteMany() sends one request, with a checksum regardless of the setting", async () => {
@@ -297,13 +302,13 @@ Deno.test("S3Store.deleteMany() deletes each key that the response doesn't confi
   await store.deleteMany(names);
   assert.deepEqual([[...server.objects.keys()], countOf(server, "POST")], [["prod/a&<0"], 1]);
   server.quirk = ({ query }) =>
-    query.has("delete") ? new Response(result) : s3Refusal(403, "AccessDenied");
+    query.has("delete") ? new Response(result) : s3ErrorResponse(403, "AccessDenied");
   await assert.rejects(store.deleteMany(names), { kind: "denied", advice: /s3:DeleteObject/ });
 });
 
 Deno.test("S3Store.deleteMany() works without DeleteObjects, and review() reports that", async () => {
   const { names, server } = serverWithObjects(({ query }) =>
-    query.has("delete") && s3Refusal(501, "NotImplemented")
+    query.has("delete") && s3ErrorResponse(501, "NotImplemented")
   );
   await using _ = server;
   const clock = new TestClock();
@@ -321,7 +326,7 @@ Deno.test("S3Store.deleteMany() works without DeleteObjects, and review() report
 });
 
 Deno.test("S3Store.deleteMany() does not fall back to single requests on an overloaded server", async () => {
-  const { names, server } = serverWithObjects(() => s3Refusal(503, "SlowDown"));
+  const { names, server } = serverWithObjects(() => s3ErrorResponse(503, "SlowDown"));
   await using _ = server;
   await using store = open(server);
   await assert.rejects(store.deleteMany(names), { kind: "unavailable" });

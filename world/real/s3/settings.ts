@@ -1,6 +1,6 @@
 /**
  * S3 settings, read from environment variables first and then from the profile in `~/.aws`. A setting uses the standard
- * AWS name if there is one. OPERATIONS.md lists them.
+ * AWS name if there is one. docs/operating/buckets.md lists them.
  *
  * @module
  */

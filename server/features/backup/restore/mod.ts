@@ -1,5 +1,5 @@
 /**
- * Restores a cluster or a topic from one restore point of a backup (docs/internals/backup.md).
+ * Restores a cluster or a topic from one restore point of a backup (docs/internals/restore.md).
  *
  * - `backup.ts` selects the cluster and the restore point. `backup_records.ts` and `tail_chunks.ts` read the records.
  * - `plan.ts` determines what is restored. `coordinator_state.ts` has the groups and the transaction outcomes.

@@ -70,7 +70,7 @@ export class KeyIndex {
   /** The range from the first to the last offset lost in a restore, or `null` if no hole was found. */
   lost: OffsetRange | null = null;
   /** Whether a key was skipped because it exceeds {@link TABLE_KEY_BYTES_MAX}. */
-  hasLongKeys = false;
+  hasLargeKeys = false;
   /** Maps each key to the offset of its value, or to `-2 - offset` for a tombstone. */
   readonly #keys: ShardedKeys;
   /** Keys of open transactions, by producer id. Entries below `next` are stale. */
@@ -112,7 +112,7 @@ export class KeyIndex {
 
   /** Whether the key has a value, or may get one when an open transaction commits. */
   mayHaveValue(key: Uint8Array): boolean {
-    if (key.length > TABLE_KEY_BYTES_MAX) return this.hasLongKeys;
+    if (key.length > TABLE_KEY_BYTES_MAX) return this.hasLargeKeys;
     if (this.#keys.get(key) >= 0) return true;
     return this.#openTransactions.values().some(({ keys }) => keys.get(key) >= this.next);
   }
@@ -226,7 +226,7 @@ export class KeyIndex {
   #add(keys: ShardedKeys, { key, offset, value }: Message): void {
     if (key === null) return;
     const stored = value === null ? -2 - offset : offset;
-    if (key.length > TABLE_KEY_BYTES_MAX) this.hasLongKeys = true;
+    if (key.length > TABLE_KEY_BYTES_MAX) this.hasLargeKeys = true;
     else if (offset < this.#unstableEnd) setIfNewer(keys, key, stored);
     else keys.set(key, stored);
   }

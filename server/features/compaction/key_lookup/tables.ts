@@ -97,7 +97,7 @@ export interface TablePage {
   /** Lost offset ranges. If there are any, keys may be missing and values may be stale. */
   readonly losses: readonly TableLoss[];
   /** Whether the topic has keys that are too long to index. They are omitted. */
-  readonly hasLongKeys: boolean;
+  readonly hasLargeKeys: boolean;
 }
 
 /** Serves the node's key lookups. Each result reflects every message acknowledged before the request. */
@@ -215,8 +215,8 @@ export class Tables {
       bytes += sizeOf(row.message);
     }
     const next = done < keys.length ? keys[done - 1]! : null;
-    const hasLongKeys = table.indexes.some((index) => index.hasLongKeys);
-    return { rows, next, losses: this.#lossesOf(table), hasLongKeys };
+    const hasLargeKeys = table.indexes.some((index) => index.hasLargeKeys);
+    return { rows, next, losses: this.#lossesOf(table), hasLargeKeys };
   }
 
   async #lookup(table: Table, key: Uint8Array, scan: KeyScan): Promise<KeyLookupResult> {

@@ -92,7 +92,7 @@ const FOUND = {
 /** One Kafka ACL, with the Walrus ACLs that it represents. */
 interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof FOUND>> {
   readonly user: string;
-  readonly rights: readonly AclBinding[];
+  readonly bindings: readonly AclBinding[];
 }
 
 /** Creates ACLs. All versions have the same fields. */
@@ -152,7 +152,7 @@ export const deleteAcls = api({
     const remove = async () => {
       const found = await aclsOf(broker, filter);
       for (const [user, acls] of Map.groupBy(found, ({ user }) => user)) {
-        await broker.users.alterAcls(user, { remove: acls.flatMap(({ rights }) => rights) });
+        await broker.users.alterAcls(user, { remove: acls.flatMap(({ bindings }) => bindings) });
       }
       return { matchingAcls: found.map((acl) => ({ ...NO_ERROR, ...acl })) };
     };
@@ -165,22 +165,26 @@ export const deleteAcls = api({
 function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[] {
   const { host, operation: code, resourceType } = creation;
   if (creation.permissionType !== PERMISSION.allow) {
-    throw refusal("Deny ACLs are not supported: use Allow ACLs only");
+    throw invalidRequest("Deny ACLs are not supported: use Allow ACLs only");
   }
   if (host !== WILDCARD) {
-    throw refusal(`host-specific ACLs are not supported: omit "${host}" and use a firewall`);
+    throw invalidRequest(`host-specific ACLs are not supported: omit "${host}" and use a firewall`);
   }
   const resource = keyOf(RESOURCE, resourceType);
   if (resource === null) {
-    throw refusal("unsupported resource type: use Topic, Group, TransactionalId or Cluster");
+    throw invalidRequest("unsupported resource type: use Topic, Group, TransactionalId or Cluster");
   }
   if (CONFIG_OPERATIONS.includes(code)) {
-    throw refusal("DescribeConfigs and AlterConfigs ACLs are not supported: use Describe or Alter");
+    throw invalidRequest(
+      "DescribeConfigs and AlterConfigs ACLs are not supported: use Describe or Alter",
+    );
   }
   const isIdempotentWrite = resource === "cluster" && code === IDEMPOTENT_WRITE;
   const operation = isIdempotentWrite ? "write" : keyOf(OPERATION, code);
   if (operation === null && code !== ALL_OPERATIONS) {
-    throw refusal("unsupported operation: use Read, Write, Create, Delete, Alter, Describe or All");
+    throw invalidRequest(
+      "unsupported operation: use Read, Write, Create, Delete, Alter, Describe or All",
+    );
   }
   const pattern = patternFor(resource, creation);
   return (operation === null ? OPERATIONS : [operation])
@@ -192,17 +196,19 @@ function patternFor(
   { resourceName: name, resourcePatternType: type }: Decoded<typeof CREATION>,
 ): Pick<AclBinding, "isPrefix" | "name"> {
   if (resource === "cluster") {
-    if (name !== CLUSTER) throw refusal(`the cluster's resource name must be ${CLUSTER}`);
+    if (name !== CLUSTER) throw invalidRequest(`the cluster's resource name must be ${CLUSTER}`);
     return { name: "", isPrefix: false };
   }
   if (type === PATTERN.prefixed) return { name, isPrefix: true };
-  if (type !== PATTERN.literal) throw refusal("the pattern type must be literal or prefixed");
+  if (type !== PATTERN.literal) {
+    throw invalidRequest("the pattern type must be literal or prefixed");
+  }
   return name === WILDCARD ? { name: "", isPrefix: true } : { name, isPrefix: false };
 }
 
 function userOf(principal: string): string {
   if (!principal.startsWith(USER_PREFIX)) {
-    throw refusal(`invalid principal "${principal}": expected ${USER_PREFIX}<name>`);
+    throw invalidRequest(`invalid principal "${principal}": expected ${USER_PREFIX}<name>`);
   }
   const name = principal.slice(USER_PREFIX.length);
   return EVERYBODY.includes(name) ? ANONYMOUS : name;
@@ -211,16 +217,16 @@ function userOf(principal: string): string {
 /** Returns the ACLs that match the filter. A full set of operations on a resource becomes one `All` ACL. */
 async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
   const users = await broker.users.list();
-  const all = users.flatMap(({ name: user, rights }) => {
+  const all = users.flatMap(({ name: user, acls: granted }) => {
     const principal = USER_PREFIX + (user === ANONYMOUS ? WILDCARD : user);
     const entry = { user, principal, host: WILDCARD, permissionType: PERMISSION.allow };
-    return [...Map.groupBy(rights, resourceText).values()].flatMap((rights): Acl[] => {
-      const place = { ...entry, ...resourceOf(rights[0]!) };
-      if (rights.length === OPERATIONS.length) {
-        return [{ ...place, operation: ALL_OPERATIONS, rights }];
+    return [...Map.groupBy(granted, resourceText).values()].flatMap((bindings): Acl[] => {
+      const resourceFields = { ...entry, ...resourceOf(bindings[0]!) };
+      if (bindings.length === OPERATIONS.length) {
+        return [{ ...resourceFields, operation: ALL_OPERATIONS, bindings }];
       }
-      return rights.map((right) => (
-        { ...place, operation: operationOf(right), rights: [right] }
+      return bindings.map((binding) => (
+        { ...resourceFields, operation: operationOf(binding), bindings: [binding] }
       ));
     });
   });
@@ -253,23 +259,23 @@ function isFound(acl: Acl, filter: Decoded<typeof FILTER>): boolean {
 
 function isPatternFound(
   { patternType, resourceName }: Acl,
-  { patternTypeFilter, resourceNameFilter: wanted }: Decoded<typeof FILTER>,
+  { patternTypeFilter, resourceNameFilter: filterName }: Decoded<typeof FILTER>,
 ): boolean {
-  if (patternTypeFilter === PATTERN.match && wanted !== null) {
+  if (patternTypeFilter === PATTERN.match && filterName !== null) {
     return patternType === PATTERN.prefixed
-      ? wanted.startsWith(resourceName)
-      : [WILDCARD, wanted].includes(resourceName);
+      ? filterName.startsWith(resourceName)
+      : [WILDCARD, filterName].includes(resourceName);
   }
   const isAnyPattern = [PATTERN.any, PATTERN.match].some((any) => any === patternTypeFilter);
   return (isAnyPattern || patternTypeFilter === patternType) &&
-    (wanted === null || wanted === resourceName);
+    (filterName === null || filterName === resourceName);
 }
 
 function keyOf<K extends string>(codes: Readonly<Record<K, number>>, code: number): K | null {
   return (Object.keys(codes) as K[]).find((key) => codes[key] === code) ?? null;
 }
 
-function refusal(message: string): KafkaError {
+function invalidRequest(message: string): KafkaError {
   return new KafkaError("INVALID_REQUEST", message);
 }
 
@@ -289,13 +295,13 @@ const NEEDED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, O
 /** Computes `authorizedOperations`, a bit set of the client's allowed operations, if the request asks for it. */
 export function authorizedOperations(
   { may }: Call,
-  { isAsked, name = "", resource }: {
-    isAsked: boolean;
+  { isRequested, name = "", resource }: {
+    isRequested: boolean;
     resource: keyof typeof NEEDED;
     name?: string;
   },
 ): number {
-  if (!isAsked) return OPERATIONS_UNKNOWN;
+  if (!isRequested) return OPERATIONS_UNKNOWN;
   if (!may("describe", resource, name)) return 0;
   const isReadOnly = resource === "topic" && isInternalTopic(name);
   const can = (operation: Operation) =>

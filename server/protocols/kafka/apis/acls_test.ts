@@ -3,7 +3,7 @@ import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import type { SentRequest } from "../client/mod.ts";
 import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
 
-/** Kafka's numbers. */
+/** Kafka's wire codes. */
 const ANY = 1;
 const [TOPIC, GROUP, CLUSTER, DELEGATION_TOKEN] = [2, 3, 4, 6];
 const [MATCH, LITERAL, PREFIXED] = [2, 3, 4];
@@ -58,7 +58,7 @@ async function list(client: TestClient, filter: Partial<typeof EVERYTHING> | obj
   );
 }
 
-Deno.test("CreateAcls grants rights, and DescribeAcls finds them", async () => {
+Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
   const { client, users } = clientWithUsers();
   const errors = await create(
     client,
@@ -71,7 +71,7 @@ Deno.test("CreateAcls grants rights, and DescribeAcls finds them", async () => {
   assert.deepEqual(errors, [null, null, null, null, null]);
   const [alice, anonymous] = await users.list();
   assert.deepEqual(
-    alice?.rights.map(({ operation, ...right }) => [operation, ...Object.values(right)]),
+    alice?.acls.map(({ operation, ...acl }) => [operation, ...Object.values(acl)]),
     [
       ["read", "topic", "logs", false],
       ["write", "topic", "lo", true],
@@ -79,7 +79,7 @@ Deno.test("CreateAcls grants rights, and DescribeAcls finds them", async () => {
       ["write", "cluster", "", false],
     ],
   );
-  assert.equal(anonymous?.rights.length, 6);
+  assert.equal(anonymous?.acls.length, 6);
   const logs = `User:alice ${READ} ${TOPIC} ${LITERAL} logs`;
   const prefix = `User:alice ${WRITE} ${TOPIC} ${PREFIXED} lo`;
   const groups = `User:* ${ALL} ${GROUP} ${LITERAL} *`;
@@ -101,7 +101,7 @@ Deno.test("CreateAcls grants rights, and DescribeAcls finds them", async () => {
   assert.deepEqual(await list(client, { permissionType: DENY }), []);
 });
 
-Deno.test("CreateAcls refuses what there is no right for, and says why", async () => {
+Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
   const { client, users } = clientWithUsers();
   const errors = await create(
     client,
@@ -126,7 +126,7 @@ Deno.test("CreateAcls refuses what there is no right for, and says why", async (
   assert.deepEqual(await users.list(), []);
 });
 
-Deno.test("DeleteAcls revokes what a filter finds, and nothing else", async () => {
+Deno.test("DeleteAcls deletes only the ACLs that match a filter", async () => {
   const { client } = clientWithUsers();
   const bob = { principal: "User:bob" };
   await create(client, {}, { operation: ALL, ...bob }, { operation: WRITE }, bob);

@@ -14,7 +14,7 @@ import {
 import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
-import { api, askAll, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
+import { api, type Call, KafkaError, mapAll, outcomeOf, RESULT } from "./api.ts";
 import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
 
 /** Kafka's config operations. `append` and `subtract` add and remove elements of a list. */
@@ -97,7 +97,7 @@ function changeAll(
   validateOnly: boolean,
   { broker, budgets }: Call,
 ) {
-  return askAll(resources, budgets.turns, async ({ configs, resourceName, resourceType }) => {
+  return mapAll(resources, budgets.turns, async ({ configs, resourceName, resourceType }) => {
     const changesTo = (present: readonly DescribedSetting[]) =>
       configs.map((change) => [change.name, changedValue(change, present)] as const);
     const outcome = await outcomeOf(async () => {
@@ -137,7 +137,7 @@ function changedValue(
   if (present?.setting.type.name !== "list") {
     throw new KafkaError("INVALID_CONFIG", "APPEND and SUBTRACT apply only to list settings");
   }
-  const words = value.split(",");
-  const others = present.synonyms[0]!.value.split(",").filter((word) => !words.includes(word));
-  return [...others, ...configOperation === OPERATION.append ? words : []].join() || null;
+  const tokens = value.split(",");
+  const others = present.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));
+  return [...others, ...configOperation === OPERATION.append ? tokens : []].join() || null;
 }

@@ -12,7 +12,7 @@ import type { Broker, OrderedAppends } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../features/groups/mod.ts";
 import type { DataWait } from "../../../partitions/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
-import type { LongMessages, SessionBudgets } from "../../mod.ts";
+import type { LargeMessages, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
@@ -66,7 +66,7 @@ export interface Call {
   readonly clock: Clock;
   readonly budgets: SessionBudgets;
   /** Reserves memory for this connection's reads of large batches. */
-  readonly long: LongMessages;
+  readonly large: LargeMessages;
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number;
   /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */
@@ -74,7 +74,7 @@ export interface Call {
   /** Records the client's software name. */
   setLibrary(name: string): void;
   /** Waits for new data or the timeout. The session cancels the wait on disconnect or shutdown. */
-  wait(growth: DataWait): Promise<void>;
+  wait(dataWait: DataWait): Promise<void>;
   /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */
   holdBack(until: Promise<void>): void;
   /** Hands over the memory accounting of a request that may wait for other clients. */
@@ -118,17 +118,17 @@ export function checkEpoch(
 }
 
 /** Default concurrency within a request, so that one slow item doesn't block the others. */
-const AT_ONCE = 64;
+const CONCURRENCY = 64;
 
 /**
- * Like {@link askAll}, but deduplicates the items by name. ⛔ Use it if a result can be much larger than its item: a
+ * Like {@link mapAll}, but deduplicates the items by name. ⛔ Use it if a result can be much larger than its item: a
  * request of a few hundred kilobytes can list a topic with thousands of partitions 100,000 times.
  */
-export async function askDistinct<T, R>(
+export async function mapDistinct<T, R>(
   items: readonly T[],
   turns: Scheduler,
   nameOf: (item: T) => string,
-  ask: (item: T) => Promise<R>,
+  mapper: (item: T) => Promise<R>,
 ): Promise<R[]> {
   const byName = new Map<string, T>();
   let count = 0;
@@ -136,47 +136,47 @@ export async function askDistinct<T, R>(
     byName.set(nameOf(item), item);
     if (++count % ELEMENTS_PER_STEP === 0) await turns.next("request");
   }
-  return await askAll([...byName.values()], turns, ask);
+  return await mapAll([...byName.values()], turns, mapper);
 }
 
 /**
  * Maps the items concurrently, starting them in order, and returns the results in that order. Rejects if any call does.
  * It yields to the event loop, because 100,000 items could block the node for seconds and trigger a failover.
  *
- * @param atOnce Maximum number of concurrent calls.
+ * @param concurrency Maximum number of concurrent calls.
  */
-export async function askAll<T, R>(
+export async function mapAll<T, R>(
   items: readonly T[],
   turns: Scheduler,
-  ask: (item: T) => Promise<R>,
-  atOnce: number = AT_ONCE,
+  mapper: (item: T) => Promise<R>,
+  concurrency: number = CONCURRENCY,
 ): Promise<R[]> {
   const results: R[] = [];
   let next = 0;
-  let pause: Promise<void> | null = null;
+  let yielding: Promise<void> | null = null;
   const work = async () => {
     while (next < items.length) {
       const index = next++;
-      results[index] = await ask(items[index]!);
+      results[index] = await mapper(items[index]!);
       // All workers share one wait, so that the request takes only one slot in the scheduler's queue.
-      if (pause === null && turns.isTimeUp) {
-        pause = turns.nextAfter(items.length).finally(() => pause = null);
+      if (yielding === null && turns.isTimeUp) {
+        yielding = turns.nextAfter(items.length).finally(() => yielding = null);
       }
-      if (pause !== null) await pause;
+      if (yielding !== null) await yielding;
     }
   };
-  await Promise.all(Array.from({ length: Math.min(atOnce, items.length) }, work));
+  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work));
   return results;
 }
 
 /** Maps the partitions of all topics. Returns the topics with each partition replaced by its result. */
-export async function askPartitions<T extends { readonly partitions: readonly unknown[] }, R>(
+export async function mapPartitions<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
   { budgets }: { readonly budgets: SessionBudgets },
-  ask: (topic: T, partition: T["partitions"][number]) => Promise<R>,
+  mapper: (topic: T, partition: T["partitions"][number]) => Promise<R>,
 ): Promise<(Omit<T, "partitions"> & { partitions: R[] })[]> {
-  const places = topics.flatMap((topic) => topic.partitions.map((each) => [topic, each] as const));
-  const results = await askAll(places, budgets.turns, (place) => ask(...place));
+  const pairs = topics.flatMap((topic) => topic.partitions.map((each) => [topic, each] as const));
+  const results = await mapAll(pairs, budgets.turns, (pair) => mapper(...pair));
   let next = 0;
   return topics.map((topic) => ({
     ...topic,

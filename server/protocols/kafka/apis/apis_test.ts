@@ -21,18 +21,18 @@ function nameOf(code: number): string {
   return Object.entries(ERROR_CODES).find(([, known]) => known === code)![0];
 }
 
-Deno.test("Each API that is advertised answers in each of its versions", async () => {
+Deno.test("Every advertised API responds in each of its versions", async () => {
   for (const api of Object.keys(APIS) as ApiName[]) {
     const [first, last] = APIS[api].versions;
     for (let version = first; version <= last; version++) {
-      const client = new TestClient(new MemoryBroker()); // a refused login ends the connection
-      const body = api === "Produce" ? { acks: 1 } : {}; // with 0 there is no answer
+      const client = new TestClient(new MemoryBroker()); // a failed login closes the connection
+      const body = api === "Produce" ? { acks: 1 } : {}; // acks=0 has no response
       assert.ok(await client.ask(api, version, body), `${api} ${version}`);
     }
   }
 });
 
-Deno.test("Metadata creates unknown topics only where the client allows it", async () => {
+Deno.test("Metadata auto-creates topics only if the client allows it", async () => {
   const client = new TestClient(new MemoryBroker());
   const ask = async (name: string, allowAutoTopicCreation: boolean) => {
     const topics = [{ name, topicId: NO_ID }];
@@ -46,7 +46,7 @@ Deno.test("Metadata creates unknown topics only where the client allows it", asy
   const { brokers, topics } = await client.ask("Metadata", 12, { topics: null });
   assert.deepEqual(brokers.map(({ host, nodeId }) => [nodeId, host]), [[1, "127.0.0.1"]]);
   const { topicId } = topics[0]!;
-  // Java's client leaves the name empty, others leave it out.
+  // The Java client sends an empty name, and other clients send null.
   for (const name of [null, ""]) {
     const byId = await client.ask("Metadata", 12, { topics: [{ name, topicId }] });
     assert.equal(byId.topics[0]?.name, "a");
@@ -57,7 +57,7 @@ Deno.test("Metadata creates unknown topics only where the client allows it", asy
   }
 });
 
-Deno.test("DeleteTopics finds a topic by its id, whatever stands for the missing name", async () => {
+Deno.test("DeleteTopics finds a topic by id, whether the name is null or empty", async () => {
   const client = new TestClient(new MemoryBroker());
   await client.ask("CreateTopics", 7, { topics: ["a", "b", "c"].map((name) => newTopic(name)) });
   const { topics: described } = await client.ask("Metadata", 12, { topics: null });
@@ -74,7 +74,7 @@ Deno.test("DeleteTopics finds a topic by its id, whatever stands for the missing
   assert.deepEqual(errors, [["a", "NONE"], ["b", "NONE"], ["c", "INVALID_REQUEST"], ["c", "NONE"]]);
 });
 
-Deno.test("DeleteTopics deletes by name what has the name now, not what this node remembers", async () => {
+Deno.test("DeleteTopics resolves a name against current metadata, not the node's stale copy", async () => {
   const broker = new MemoryBroker();
   const ids: (string | null | undefined)[] = [];
   const client = new TestClient(Object.assign(broker, {
@@ -87,7 +87,7 @@ Deno.test("DeleteTopics deletes by name what has the name now, not what this nod
   assert.deepEqual(ids, [null, topicId]);
 });
 
-Deno.test("Metadata shows the topic of the groups' offsets as internal, and nobody can create it", async () => {
+Deno.test("Metadata marks the offsets topic as internal, and clients cannot create it", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   const kept = await broker.createTopic("kept", { partitions: 1, settings: {} });
@@ -97,14 +97,14 @@ Deno.test("Metadata shows the topic of the groups' offsets as internal, and nobo
   assert.equal(nameOf(missing.topics[0]!.errorCode), "UNKNOWN_TOPIC_OR_PARTITION");
   broker.describeOffsetsTopic = () => kept;
   for (const asked of [topics, null]) {
-    const answer = await client.ask("Metadata", 12, { topics: asked });
-    assert.equal(answer.topics.find((topic) => topic.name === name)?.isInternal, true);
+    const response = await client.ask("Metadata", 12, { topics: asked });
+    assert.equal(response.topics.find((topic) => topic.name === name)?.isInternal, true);
   }
   const created = await client.ask("CreateTopics", 7, { topics: [newTopic(name)] });
   assert.equal(nameOf(created.topics[0]!.errorCode), "INVALID_TOPIC_EXCEPTION");
 });
 
-Deno.test("CreateTopics refuses impossible topics, each with its error", async () => {
+Deno.test("CreateTopics rejects each invalid topic with its own error", async () => {
   const client = new TestClient(new MemoryBroker());
   const { topics } = await client.ask("CreateTopics", 7, {
     topics: [
@@ -130,7 +130,7 @@ Deno.test("CreateTopics refuses impossible topics, each with its error", async (
   });
 });
 
-Deno.test("DescribeConfigs says which settings are the topic's own", async () => {
+Deno.test("DescribeConfigs reports which settings are topic-level overrides", async () => {
   const client = new TestClient(new MemoryBroker());
   const configs = [{ name: "retention.ms", value: "5000" }];
   await client.ask("CreateTopics", 7, { topics: [newTopic("t", { configs })] });
@@ -160,7 +160,7 @@ Deno.test("DescribeConfigs says which settings are the topic's own", async () =>
   assert.deepEqual(found.sort(), [["retention.bytes", "-1", 5], ["retention.ms", "5000", 1]]);
 });
 
-Deno.test("What a request names many times is described once", async () => {
+Deno.test("A resource that a request lists many times is described once", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1000, settings: {} });
@@ -186,11 +186,11 @@ Deno.test("What a request names many times is described once", async () => {
   });
   const partitions = positions.topics!.flatMap((topic) => topic.partitions);
   assert.deepEqual(partitions.map(({ partitionIndex }) => partitionIndex), [0, 1]);
-  const answers = [topics, results, described.groups, consumers.groups, offsets.groups];
-  assert.deepEqual(answers.map(({ length }) => length), [1, 1, 1, 1, 1]);
+  const outcomes = [topics, results, described.groups, consumers.groups, offsets.groups];
+  assert.deepEqual(outcomes.map(({ length }) => length), [1, 1, 1, 1, 1]);
 });
 
-Deno.test("AlterPartitionReassignments handles a topic once, however often it is named", async () => {
+Deno.test("AlterPartitionReassignments handles a duplicated topic once", async () => {
   const calls: number[][] = [];
   const broker = Object.assign(new MemoryBroker(), {
     reassign: (_name: string, { assignments }: ReassignmentTarget) =>
@@ -198,7 +198,7 @@ Deno.test("AlterPartitionReassignments handles a topic once, however often it is
     reassignments: () => Promise.resolve(void calls.push([])).then(() => []),
   });
   const client = new TestClient(broker);
-  // A cancellation scans all partitions of its topic, and needs only the right to describe it.
+  // A cancellation scans all partitions of its topic, and requires only the describe ACL.
   for (const replicas of [null, [1]]) {
     const topics = [0, 1, 2].map((partitionIndex) => (
       { name: "t", partitions: [{ partitionIndex, replicas }] }
@@ -209,7 +209,7 @@ Deno.test("AlterPartitionReassignments handles a topic once, however often it is
   assert.deepEqual(calls, [[], [0, 1, 2]]);
 });
 
-Deno.test("DescribeLogDirs lists the partitions that were asked for", async () => {
+Deno.test("DescribeLogDirs lists the requested partitions", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await client.ask("CreateTopics", 7, { topics: [newTopic("a"), newTopic("b")] });
@@ -223,7 +223,7 @@ Deno.test("DescribeLogDirs lists the partitions that were asked for", async () =
   assert.deepEqual(await ask(null), [["__consumer_offsets", 8]], "as Metadata names it");
 });
 
-Deno.test("No request reaches the cluster's own topics, or a partition by another name", async () => {
+Deno.test("No request can access an internal topic, or a partition through an alias", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await broker.createTopic("$own", { partitions: 1, settings: {} });
@@ -267,7 +267,7 @@ Deno.test("No request reaches the cluster's own topics, or a partition by anothe
   assert.deepEqual(commits, ["", "", ""], "no partition has this name");
 });
 
-Deno.test("JoinGroup tells the leader the names of static members", async () => {
+Deno.test("JoinGroup sends the instance ids of static members to the leader", async () => {
   const broker = new MemoryBroker();
   const member = { memberId: "m", metadata: Uint8Array.of(7) };
   broker.groups.join = () =>
@@ -284,7 +284,7 @@ Deno.test("JoinGroup tells the leader the names of static members", async () => 
   assert.deepEqual(members, [{ ...member, groupInstanceId: "static" }]);
 });
 
-Deno.test("OffsetCommit lets others have their turn between many partitions", async () => {
+Deno.test("OffsetCommit yields to the event loop between many partitions", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   let turns = 0;
@@ -312,7 +312,7 @@ Deno.test("OffsetCommit lets others have their turn between many partitions", as
   assert.deepEqual(failed.map(({ partitionIndex }) => partitionIndex), [1999]);
 });
 
-Deno.test("OffsetCommit doesn't try the other partitions after some could not be committed", async () => {
+Deno.test("OffsetCommit skips the remaining partitions after a commit fails", async () => {
   const broker = new MemoryBroker();
   const commits: number[] = [];
   broker.groups.commit = (_group, _member, offsets) => {
@@ -325,14 +325,14 @@ Deno.test("OffsetCommit doesn't try the other partitions after some could not be
   ));
   const member = { groupId: "g", memberId: "", generationIdOrMemberEpoch: -1 };
   const topics = [{ name: "t", partitions }];
-  const answer = await new TestClient(broker).ask("OffsetCommit", 7, { ...member, topics });
+  const response = await new TestClient(broker).ask("OffsetCommit", 7, { ...member, topics });
   assert.deepEqual(commits, [1000, 1000]);
-  const codes = answer.topics[0]!.partitions.map(({ errorCode }) => nameOf(errorCode));
+  const codes = response.topics[0]!.partitions.map(({ errorCode }) => nameOf(errorCode));
   assert.deepEqual([codes.length, codes.indexOf("NOT_COORDINATOR")], [3500, 1000]);
   assert.ok(codes.slice(1000).every((code) => code === "NOT_COORDINATOR"));
 });
 
-Deno.test("OffsetFetch has clients ask again while offsets can't be read", async () => {
+Deno.test("OffsetFetch returns a retriable error while offsets are unavailable", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   broker.groups.fetchOffsets = () => Promise.reject(new UnavailableError("no leader"));
@@ -341,12 +341,12 @@ Deno.test("OffsetFetch has clients ask again while offsets can't be read", async
   const { groups: [many] } = await client.ask("OffsetFetch", 9, {
     groups: [{ groupId: "g", topics }],
   });
-  // After an error that only names another coordinator, librdkafka never begins to read the partition.
+  // After an error that only redirects to another coordinator, librdkafka never starts consuming the partition.
   assert.equal(nameOf(one.errorCode), "COORDINATOR_LOAD_IN_PROGRESS");
   assert.equal(many!.errorCode, one.errorCode);
 });
 
-Deno.test("OffsetFetch answers for a topic with very many partitions without holding up the node", async () => {
+Deno.test("OffsetFetch handles a topic with very many partitions without blocking the event loop", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   const names = Array.from({ length: 30_000 }, (_, index) => `t/${index + 1}`);
@@ -358,7 +358,7 @@ Deno.test("OffsetFetch answers for a topic with very many partitions without hol
   assert.equal(topic!.partitions.length, names.length);
 });
 
-Deno.test("Fetch returns messages of a leader epoch only to clients that know it", async () => {
+Deno.test("Fetch returns a leader epoch's records only to clients with that epoch", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1, settings: {} });
@@ -385,22 +385,22 @@ Deno.test("Fetch returns messages of a leader epoch only to clients that know it
   assert.deepEqual(await fetch(leaderEpoch - 1), ["NONE", true], "it would wait, and never asks");
 });
 
-Deno.test("Fetch refuses to continue a session, and otherwise doesn't look at its id", async () => {
+Deno.test("Fetch rejects incremental fetch sessions, and otherwise ignores the session id", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1, settings: {} });
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }];
   const fetch = async (sessionId: number, sessionEpoch: number) => {
     const topics = [{ topic: "t", partitions }];
-    const answer = await client.ask("Fetch", 11, { sessionId, sessionEpoch, topics });
-    return [nameOf(answer.errorCode), answer.responses.length];
+    const response = await client.ask("Fetch", 11, { sessionId, sessionEpoch, topics });
+    return [nameOf(response.errorCode), response.responses.length];
   };
   assert.deepEqual(await fetch(-1, -1), ["NONE", 1], "as kafka-go sends it");
   assert.deepEqual(await fetch(0, 0), ["NONE", 1]);
   assert.deepEqual(await fetch(7, 1), ["FETCH_SESSION_ID_NOT_FOUND", 0]);
 });
 
-Deno.test("Only FindCoordinator and ListGroups say that no coordinator is available: members must look for one", async () => {
+Deno.test("Only FindCoordinator and ListGroups return COORDINATOR_NOT_AVAILABLE, so members rediscover the coordinator", async () => {
   const broker = new MemoryBroker(); // its groups are unavailable
   broker.groups.coordinator = () => Promise.reject(new UnavailableError("no majority"));
   const client = new TestClient(broker);
@@ -417,12 +417,12 @@ Deno.test("Only FindCoordinator and ListGroups say that no coordinator is availa
   assert.deepEqual(new Set(errors), new Set(["NOT_COORDINATOR"]));
 });
 
-Deno.test("Metadata creates some topics, and the others when they are asked for again", async () => {
+Deno.test("Metadata auto-creates a limited number of topics per request, and the remainder on retry", async () => {
   const client = new TestClient(new MemoryBroker());
   const topics = Array.from({ length: CREATED_MAX + 1 }, (_, i) => ({ name: `t${i}` }));
   const missing = async () => {
-    const answer = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
-    return answer.topics.filter(({ errorCode }) => errorCode !== 0).map(({ errorCode }) =>
+    const response = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
+    return response.topics.filter(({ errorCode }) => errorCode !== 0).map(({ errorCode }) =>
       errorCode
     );
   };
@@ -430,25 +430,25 @@ Deno.test("Metadata creates some topics, and the others when they are asked for 
   assert.deepEqual(await missing(), []);
 });
 
-Deno.test("Answers say what the client may do, if it asks", async () => {
+Deno.test("Responses include the authorized operations if requested", async () => {
   const broker = new MemoryBroker();
   await broker.createTopic("t", { partitions: 1, settings: {} });
   const numbers = (bits: number) =>
     bits < 0 ? null : Array.from({ length: 16 }, (_, i) => i).filter((i) => bits >> i & 1).join();
-  const answers = async (rights: AclBinding[], isAsked = true) => {
-    const compiled = new UserAcls(rights);
+  const outcomes = async (acls: AclBinding[], isRequested = true) => {
+    const compiled = new UserAcls(acls);
     const access = testAccess(broker, { may: (...asked) => compiled.may(...asked) });
     const client = new TestClient(broker, { access });
-    const ofCluster = { includeClusterAuthorizedOperations: isAsked };
-    const ofGroup = { groups: ["g"], groupIds: ["g"], includeAuthorizedOperations: isAsked };
+    const ofCluster = { includeClusterAuthorizedOperations: isRequested };
+    const ofGroup = { groups: ["g"], groupIds: ["g"], includeAuthorizedOperations: isRequested };
     const metadata = await client.ask("Metadata", 9, {
       ...ofCluster,
       topics: null,
-      includeTopicAuthorizedOperations: isAsked,
+      includeTopicAuthorizedOperations: isRequested,
     });
     const { topics: [paged] } = await client.ask("DescribeTopicPartitions", 0, {});
     const { topicAuthorizedOperations: topic } = metadata.topics[0]!;
-    if (isAsked) assert.equal(paged!.topicAuthorizedOperations, topic);
+    if (isRequested) assert.equal(paged!.topicAuthorizedOperations, topic);
     const { clusterAuthorizedOperations: cluster } = await client.ask(
       "DescribeCluster",
       1,
@@ -463,16 +463,16 @@ Deno.test("Answers say what the client may do, if it asks", async () => {
     return [topic, cluster, ...groups].map(numbers);
   };
   const all: AclBinding = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
-  assert.deepEqual(await answers([all]), ["3,4,5,6,7,8,10,11", "5,7,8,9,10,11,12", "3,6,8,10,11"]);
-  assert.deepEqual(await answers([all], false), [null, null, null]);
+  assert.deepEqual(await outcomes([all]), ["3,4,5,6,7,8,10,11", "5,7,8,9,10,11,12", "3,6,8,10,11"]);
+  assert.deepEqual(await outcomes([all], false), [null, null, null]);
   const some: AclBinding[] = [
     { operation: "write", resource: "topic", name: "t", isPrefix: false },
     { operation: "read", resource: "group", name: "g", isPrefix: false },
   ];
-  assert.deepEqual(await answers(some), ["4,8,10", "", "3,8,10"]);
+  assert.deepEqual(await outcomes(some), ["4,8,10", "", "3,8,10"]);
 });
 
-Deno.test("DescribeTopicPartitions gives each partition once, in pages of any size", async () => {
+Deno.test("DescribeTopicPartitions returns each partition once, for any page size", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await broker.createTopic("c", { partitions: 2, settings: {} });

@@ -94,7 +94,7 @@ export const alterClientQuotas = api({
     ...await outcomeOf(async () => {
       const name = userOf(entity);
       const user = (await (users ??= list())).get(name);
-      if (user === undefined) throw refusal(`user ${name} not found`);
+      if (user === undefined) throw invalidRequest(`user ${name} not found`);
       const quota: Quota = { ...user.quota, ...Object.fromEntries(ops.map(changeOf)) };
       if (!validateOnly) await broker.users.put(name, { quota });
     }),
@@ -107,7 +107,9 @@ function userOf(entity: Decoded<{ entity: typeof ENTITY }>["entity"]): string {
   if (entity.length === 1 && only!.entityType === USER && only!.entityName !== null) {
     return only!.entityName;
   }
-  throw refusal("quotas are supported only for named users, not for client ids, IPs or defaults");
+  throw invalidRequest(
+    "quotas are supported only for named users, not for client ids, IPs or defaults",
+  );
 }
 
 function changeOf(
@@ -115,13 +117,13 @@ function changeOf(
 ): [string, number | null] {
   const field = KEYS[key];
   if (field === undefined) {
-    throw refusal(`unsupported quota ${key}: use ${Object.keys(KEYS).join(" or ")}`);
+    throw invalidRequest(`unsupported quota ${key}: use ${Object.keys(KEYS).join(" or ")}`);
   }
   // Kafka uses Long.MAX_VALUE for an unlimited quota.
   const isNone = remove || value >= Number.MAX_SAFE_INTEGER;
   return [field, isNone ? null : Math.round(value)];
 }
 
-function refusal(message: string): KafkaError {
+function invalidRequest(message: string): KafkaError {
   return new KafkaError("INVALID_REQUEST", message);
 }

@@ -5,7 +5,7 @@ import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts
 
 const [BY_NAME, ANY] = [0, 2];
 
-Deno.test("AlterClientQuotas changes single limits of a user, and DescribeClientQuotas shows them", async () => {
+Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeClientQuotas returns them", async () => {
   const broker = new MemoryBroker();
   const { users } = memoryUsers(() => broker);
   Object.assign(broker, { users });
@@ -45,7 +45,7 @@ Deno.test("AlterClientQuotas changes single limits of a user, and DescribeClient
   assert.deepEqual(await describe({ entityType: "ip", matchType: ANY }), []);
 });
 
-Deno.test("AlterClientQuotas lists the users once, however many it changes", async () => {
+Deno.test("AlterClientQuotas lists the users only once per request", async () => {
   const broker = new MemoryBroker();
   const { users } = memoryUsers(() => broker);
   let lists = 0;

@@ -40,7 +40,7 @@ export const consumerGroupHeartbeat = api({
 }, (request, { broker, client }) =>
   outcomeOf(async () => {
     const { groupId, memberEpoch: epoch, rebalanceTimeoutMs, topicPartitions } = request;
-    const answer = await broker.groups.consumerHeartbeat(groupId, {
+    const result = await broker.groups.consumerHeartbeat(groupId, {
       memberId: request.memberId,
       instanceId: request.instanceId,
       clientId: client.id,
@@ -54,7 +54,7 @@ export const consumerGroupHeartbeat = api({
         partitions.map((index) => partitionId(topicId, index))
       ) ?? null,
     });
-    const { epoch: memberEpoch, heartbeatMs: heartbeatIntervalMs, memberId, partitions } = answer;
+    const { epoch: memberEpoch, heartbeatMs: heartbeatIntervalMs, memberId, partitions } = result;
     const assignment = partitions && { topicPartitions: byTopicId(partitions) };
     return { memberId, memberEpoch, heartbeatIntervalMs, assignment };
   }, "group"));

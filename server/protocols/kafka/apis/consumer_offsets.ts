@@ -23,11 +23,11 @@ import {
 } from "../../../records/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
 import {
-  atOnce,
   type Encodable,
   encodeFieldsInSteps,
   type Fields,
   layoutOf,
+  runSync,
   WireWriter,
 } from "../codec/mod.ts";
 import type { Call } from "./api.ts";
@@ -41,7 +41,7 @@ function encoderOf<const F extends Fields>(version: number, fields: F) {
   return (writer: WireWriter, value: Encodable<F>): Uint8Array => {
     writer.clear();
     writer.int16(version);
-    atOnce(encodeFieldsInSteps<F>(layout, value, writer, { version, isFlexible: false }));
+    runSync(encodeFieldsInSteps<F>(layout, value, writer, { version, isFlexible: false }));
     return concatBytes(writer.parts());
   };
 }
@@ -104,9 +104,9 @@ function fieldsOf(
 ): [Uint8Array, Uint8Array | null] | null {
   if (name !== GROUP_STATE.name) {
     const { index: partition, topic } = parsePartitionName(name);
-    const said = commitMetadata ?? { leaderEpoch: -1, metadata: "", committedMs: timestampMs };
+    const commit = commitMetadata ?? { leaderEpoch: -1, metadata: "", committedMs: timestampMs };
     const key = OFFSET_KEY(writer, { group, topic, partition });
-    return [key, offset === null ? null : OFFSET_VALUE(writer, { offset, ...said })];
+    return [key, offset === null ? null : OFFSET_VALUE(writer, { offset, ...commit })];
   }
   const key = GROUP_KEY(writer, { group });
   if (commitMetadata === null) return [key, null];

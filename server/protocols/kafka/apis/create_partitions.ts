@@ -5,7 +5,7 @@
  */
 
 import type { Assignments } from "../../../metadata/mod.ts";
-import { api, askAll, type Call, outcomeOf } from "./api.ts";
+import { api, type Call, mapAll, outcomeOf } from "./api.ts";
 import { invalidAssignmentError, mustBeAssignable } from "./create_topics.ts";
 
 /** All versions have the same fields. */
@@ -31,7 +31,7 @@ export const createPartitions = api({
     }],
   },
 }, async ({ topics, validateOnly }, call) => ({
-  results: await askAll(topics, call.budgets.turns, async ({ assignments, count, name }) => ({
+  results: await mapAll(topics, call.budgets.turns, async ({ assignments, count, name }) => ({
     name,
     ...await outcomeOf(async () => {
       const assigned = assignments?.length ? assignments.map((each) => each.brokerIds) : undefined;

@@ -8,7 +8,7 @@ import type { TopicDescription } from "../../../broker/mod.ts";
 import { parseSettings } from "../../../common/mod.ts";
 import { type Assignments, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
-import { api, askAll, type Call, KafkaError, optional, outcomeOf, RESULT } from "./api.ts";
+import { api, type Call, KafkaError, mapAll, optional, outcomeOf, RESULT } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
 import { configEntryOf, topicConfigs } from "./describe_configs.ts";
 
@@ -52,7 +52,7 @@ export const createTopics = api({
   },
 }, async ({ topics, validateOnly }, call) => {
   const byName = Map.groupBy(topics, ({ name }) => name);
-  const results = await askAll([...byName], call.budgets.turns, async ([name, [topic, other]]) => ({
+  const results = await mapAll([...byName], call.budgets.turns, async ([name, [topic, other]]) => ({
     name,
     ...await outcomeOf(async () => {
       if (other !== undefined) {

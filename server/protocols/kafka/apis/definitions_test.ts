@@ -6,11 +6,11 @@ const KAFKA_VERSION = "4.4.0";
 const CACHE = new URL("../../../../.cache/", import.meta.url).pathname;
 const FOLDER = `${CACHE}kafka-definitions-${KAFKA_VERSION}`;
 
-/** Brings the definitions from Kafka's artifact, once. Returns why they can't be had, or null. */
+/** Downloads and caches the message definitions from Kafka's Maven artifact. Returns the failure reason, or null. */
 async function fetchDefinitions(): Promise<string | null> {
   if (await hasDefinitions()) return null;
   await Deno.mkdir(CACHE, { recursive: true });
-  // Gets its name when it is complete. Maven also leaves a file in the folder where it is started.
+  // The directory is renamed once it is complete. Maven also leaves a file in its working directory.
   const folder = await Deno.makeTempDir({ dir: CACHE });
   const args = [
     "-q",
@@ -26,7 +26,7 @@ async function fetchDefinitions(): Promise<string | null> {
     await Deno.rename(folder, FOLDER);
     return null;
   } catch (error) {
-    if (await hasDefinitions()) return null; // another test run was quicker
+    if (await hasDefinitions()) return null; // a concurrent test run downloaded them first
     if (error instanceof Deno.errors.NotFound) return "Maven is not installed";
     throw error;
   } finally {
@@ -38,7 +38,7 @@ async function hasDefinitions(): Promise<boolean> {
   return await Deno.stat(FOLDER).then(() => true, () => false);
 }
 
-/** One field as both sides see it in one version. */
+/** One field in one version, normalized so that both definitions can be compared. */
 interface Seen {
   name: string;
   type: string;
@@ -47,7 +47,7 @@ interface Seen {
   fields: Seen[];
 }
 
-/** What we read of Kafka's definitions. */
+/** The subset of Kafka's definition format that this test uses. */
 interface Definition {
   apiKey: number;
   validVersions: string;
@@ -71,7 +71,7 @@ async function readDefinition(name: string): Promise<Definition> {
   return JSON.parse(text.replaceAll(/^\s*\/\/.*$/gm, ""));
 }
 
-/** Whether a range like "3", "3+", "3-5" or "none" has the version. */
+/** Whether a range such as "3", "3+", "3-5" or "none" includes the version. */
 function holds(range: string | undefined, version: number): boolean {
   const match = /^(\d+)(\+|-(\d+))?$/.exec(range ?? "none");
   if (match === null) return false;
@@ -121,7 +121,7 @@ function typeName(type: FieldType): string {
   return type === "id64" ? "int64" : type;
 }
 
-/** Zero, false and nothing are defaults that needn't be written. */
+/** Zero, false and empty are implicit defaults. */
 function normalDefault(value: unknown): string {
   const text = String(value ?? (value === null ? "null" : "")).toLowerCase();
   if (["", "0", "false"].includes(text)) return "";

@@ -6,7 +6,7 @@
 
 import type { Broker } from "../../../broker/mod.ts";
 import { GroupError } from "../../../features/groups/mod.ts";
-import { api, askAll, outcomeOf } from "./api.ts";
+import { api, mapAll, outcomeOf } from "./api.ts";
 
 /** All versions have the same fields. */
 export const deleteGroups = api({
@@ -19,7 +19,7 @@ export const deleteGroups = api({
     results: [{ groupId: "string", errorCode: "int16" }],
   },
 }, async ({ groupsNames }, { broker, budgets }) => ({
-  results: await askAll(groupsNames, budgets.turns, async (groupId) => (
+  results: await mapAll(groupsNames, budgets.turns, async (groupId) => (
     { groupId, ...await outcomeOf(() => deleteOne(broker, groupId), "group") }
   )),
 }));

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { api, askPartitions, KafkaError, outcomeOf } from "./api.ts";
+import { api, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
 /** Fields of an error response that differ from their defaults. */
@@ -33,7 +33,7 @@ export const deleteRecords = api({
     }],
   },
 }, async ({ topics }, call) => ({
-  topics: await askPartitions(topics, call, async ({ name }, { partitionIndex, offset }) => ({
+  topics: await mapPartitions(topics, call, async ({ name }, { partitionIndex, offset }) => ({
     partitionIndex,
     ...ON_ERROR,
     ...await outcomeOf(async () => {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { api, askAll, KafkaError, optional, outcomeOf } from "./api.ts";
+import { api, KafkaError, mapAll, optional, outcomeOf } from "./api.ts";
 import { findTopicById, hasId, NO_TOPIC_ID } from "./names.ts";
 
 /** Version 5: error messages. 6: topic ids. */
@@ -32,11 +32,11 @@ export const deleteTopics = api({
 }, async ({ topics, topicNames }, { broker, budgets }) => {
   const named = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
   const all = [...topics, ...named];
-  const responses = await askAll(all, budgets.turns, async (asked) => ({
-    ...asked,
+  const responses = await mapAll(all, budgets.turns, async (requested) => ({
+    ...requested,
     ...await outcomeOf(async () => {
-      const { name, topicId } = asked;
-      const isById = hasId(asked);
+      const { name, topicId } = requested;
+      const isById = hasId(requested);
       if (isById && name) {
         throw new KafkaError("INVALID_REQUEST", `specify topic ${name} by name or id, not both`);
       }

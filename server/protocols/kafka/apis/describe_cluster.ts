@@ -35,7 +35,7 @@ export const describeCluster = api({
     }],
     clusterAuthorizedOperations: { type: "int32", default: OPERATIONS_UNKNOWN },
   },
-}, ({ endpointType, includeClusterAuthorizedOperations: isAsked }, call) => {
+}, ({ endpointType, includeClusterAuthorizedOperations: isRequested }, call) => {
   if (endpointType !== BROKERS) {
     return {
       errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
@@ -48,7 +48,7 @@ export const describeCluster = api({
   return {
     ...NO_ERROR,
     ...cluster,
-    clusterAuthorizedOperations: authorizedOperations(call, { isAsked, resource: "cluster" }),
+    clusterAuthorizedOperations: authorizedOperations(call, { isRequested, resource: "cluster" }),
     brokers: brokers.map(({ nodeId: brokerId, ...node }) => ({ brokerId, ...node })),
   };
 });

@@ -8,7 +8,7 @@ import { ALL_NODES, type Broker, type TopicDescription } from "../../../broker/m
 import { type DescribedSetting, describeSettings, UnknownTopicError } from "../../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
-import { api, askDistinct, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
+import { api, type Call, KafkaError, mapDistinct, outcomeOf, RESULT } from "./api.ts";
 import { findTopic } from "./names.ts";
 
 /** Kafka's config resource types. */
@@ -52,7 +52,7 @@ export const describeConfigs = api({
     }],
   },
 }, async ({ includeDocumentation, includeSynonyms, resources }, call) => {
-  const results = await askDistinct(
+  const results = await mapDistinct(
     resources,
     call.budgets.turns,
     ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`,
@@ -61,11 +61,11 @@ export const describeConfigs = api({
       ...await outcomeOf(async () => {
         const configs = await configsOf(resource, call);
         // Some clients send an empty list to request all settings.
-        const wanted = keys === null || keys.length === 0
+        const requested = keys === null || keys.length === 0
           ? configs
           : configs.filter(({ setting }) => keys.includes(setting.name));
         return {
-          configs: wanted.map(({ setting, synonyms }) => ({
+          configs: requested.map(({ setting, synonyms }) => ({
             ...configEntryOf({ setting, synonyms }),
             synonyms: (includeSynonyms ? synonyms : []).map(({ source, value }) => (
               { name: setting.name, value, source: CONFIG_SOURCE[source] }

@@ -8,9 +8,9 @@ import type { GroupState } from "../../../features/groups/mod.ts";
 import { authorizedOperations } from "./acls.ts";
 import {
   api,
-  askDistinct,
   type Call,
   type ErrorFields,
+  mapDistinct,
   OPERATIONS_UNKNOWN,
   outcomeOf,
 } from "./api.ts";
@@ -87,10 +87,10 @@ export async function describeEachGroup<T extends object>(
   call: Call,
   describe: (groupId: string) => Promise<T>,
 ): Promise<{ groups: (GroupResult & T)[] }> {
-  const { groupIds, includeAuthorizedOperations: isAsked } = request;
-  const groups = await askDistinct(groupIds, call.budgets.turns, String, async (name) => ({
+  const { groupIds, includeAuthorizedOperations: isRequested } = request;
+  const groups = await mapDistinct(groupIds, call.budgets.turns, String, async (name) => ({
     groupId: name,
-    authorizedOperations: authorizedOperations(call, { isAsked, resource: "group", name }),
+    authorizedOperations: authorizedOperations(call, { isRequested, resource: "group", name }),
     ...await outcomeOf(() => describe(name), "group"),
   }));
   return { groups };

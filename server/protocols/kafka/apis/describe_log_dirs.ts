@@ -39,7 +39,7 @@ export const describeLogDirs = api({
     }],
   },
 }, ({ topics }, { broker }) => {
-  const wanted = topics &&
+  const requested = topics &&
     new Map(topics.map(({ partitions, topic }) => [topic, new Set(partitions)]));
   const sizes = Array.from(broker.storedBytes(), ([partition, partitionSize]) => {
     const { index: partitionIndex, topic } = parsePartitionName(partition);
@@ -50,7 +50,9 @@ export const describeLogDirs = api({
       offsetLag: 0,
       isFutureKey: false,
     };
-  }).filter(({ name, partitionIndex }) => wanted === null || wanted.get(name)?.has(partitionIndex));
+  }).filter(({ name, partitionIndex }) =>
+    requested === null || requested.get(name)?.has(partitionIndex)
+  );
   const byTopic = Map.groupBy(sizes, ({ name }) => name);
   const { errorCode } = NO_ERROR;
   const found = Array.from(byTopic, ([name, partitions]) => ({ name, partitions }));

@@ -6,7 +6,7 @@
  */
 
 import { coordinatorEpochOf } from "../../../common/mod.ts";
-import { api, askPartitions, outcomeOf } from "./api.ts";
+import { api, mapPartitions, outcomeOf } from "./api.ts";
 import { isInternalTopic, partitionOf } from "./names.ts";
 import { eachPartitionOnce } from "./offset_fetch.ts";
 
@@ -39,7 +39,7 @@ export const describeProducers = api({
   const topics = eachPartitionOnce(request.topics)
     .map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes }));
   return {
-    topics: await askPartitions(topics, call, async ({ name }, partitionIndex) => ({
+    topics: await mapPartitions(topics, call, async ({ name }, partitionIndex) => ({
       partitionIndex,
       ...await outcomeOf(async () => {
         // The tool queries all topics. The offsets topic has no producer state in Walrus.

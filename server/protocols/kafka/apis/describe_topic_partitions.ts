@@ -50,8 +50,8 @@ export const describeTopicPartitions = api({
     }],
     nextCursor: CURSOR,
   },
-}, async ({ cursor, responsePartitionLimit, topics: asked }, call) => {
-  const all = (asked.length > 0 ? asked : allTopics(call.broker)).map(({ name }) => name);
+}, async ({ cursor, responsePartitionLimit, topics: requested }, call) => {
+  const all = (requested.length > 0 ? requested : allTopics(call.broker)).map(({ name }) => name);
   const names = [...new Set(all)].filter((name) => name >= (cursor?.topicName ?? "")).sort();
   const topics = [];
   let left = Math.max(1, Math.min(responsePartitionLimit, PAGE_MAX));

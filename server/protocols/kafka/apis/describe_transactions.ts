@@ -6,7 +6,7 @@
 
 import { parsePartitionName } from "../../../metadata/mod.ts";
 import type { TransactionState } from "../../../features/transactions/mod.ts";
-import { api, askAll, KafkaError, outcomeOf } from "./api.ts";
+import { api, KafkaError, mapAll, outcomeOf } from "./api.ts";
 
 /** Kafka's names of the transaction states. */
 export const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
@@ -38,7 +38,7 @@ export const describeTransactions = api({
     }],
   },
 }, async ({ transactionalIds }, { broker, budgets: { turns } }) => ({
-  transactionStates: await askAll([...new Set(transactionalIds)], turns, async (id) => ({
+  transactionStates: await mapAll([...new Set(transactionalIds)], turns, async (id) => ({
     transactionalId: id,
     ...await outcomeOf(async () => {
       const found = await broker.transactionCalls.describe(id);

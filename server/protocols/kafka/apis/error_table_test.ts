@@ -43,14 +43,14 @@ import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
 import { errorFields, type Side } from "./error_table.ts";
 
 /**
- * The errors after which a client repeats the request by itself, in its sources of December 2026.
+ * The errors that clients retry automatically, according to their source code as of December 2026:
  *
  * - Java: `RetriableException` and the handlers in `admin/internals`.
  * - librdkafka: `rd_kafka_err_action` and `rd_kafka_handle_Produce_error`.
  * - franz-go: `kerr.IsRetriable`.
  * - Sarama: `isRetriableControllerError`, `isRetriableGroupCoordinatorError`, and the producer's `retryHandler`.
  *
- * Each list has what all of them repeat.
+ * Each list contains the errors that all of these clients retry.
  */
 const REPEATED: Readonly<Record<Side, readonly ErrorName[]>> = {
   produce: [
@@ -70,7 +70,7 @@ const REPEATED: Readonly<Record<Side, readonly ErrorName[]>> = {
 };
 const SIDES = Object.keys(REPEATED) as Side[];
 
-/** An error of each code, and whether it passes by itself. */
+/** A sample error for each code, and whether it is transient. */
 const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = {
   notLeader: [true, new NotLeaderError("")],
   segmentClosed: [true, new SegmentClosedError("")],
@@ -111,11 +111,11 @@ function nameOf(error: Error, side: Side): ErrorName {
   return (Object.keys(ERROR_CODES) as ErrorName[]).find((name) => ERROR_CODES[name] === errorCode)!;
 }
 
-Deno.test("errorFields() has clients repeat a request exactly where the error passes by itself", () => {
+Deno.test("errorFields() returns a retriable code if and only if the error is transient", () => {
   for (const [code, [passes, error]] of Object.entries(SAMPLES)) {
     assert.equal(errorCodeOf(error), code);
     for (const side of SIDES) {
-      // Nobody knows whether the change was made: people look.
+      // An admin change with an unknown outcome is not retried. The operator must check the result.
       const isRepeated = passes && !(code === "outcomeUnknown" && side === "change");
       const name = nameOf(error, side);
       assert.equal(REPEATED[side].includes(name), isRepeated, `${code} is ${name} for ${side}`);
@@ -123,7 +123,7 @@ Deno.test("errorFields() has clients repeat a request exactly where the error pa
   }
 });
 
-Deno.test("errorFields() has clients repeat what no coordinator could answer", () => {
+Deno.test("errorFields() returns a retriable code if no coordinator is available", () => {
   for (const side of ["group", "positions"] as const) {
     const name = nameOf(new GroupError("unavailable", ""), side);
     assert.ok(REPEATED[side].includes(name), `${name} for ${side}`);

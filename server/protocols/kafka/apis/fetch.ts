@@ -141,10 +141,10 @@ export const fetchMessages = api(FETCH, async (request, call) => {
   const sessionError = errorOfSession(request);
   if (sessionError !== ERROR_CODES.NONE) return { errorCode: sessionError, responses: [] };
   // One leadership check covers all partitions and rounds. It usually completes during the long poll.
-  let question: LeadershipCheck | null = null;
-  const ask = () => question ??= call.broker.confirmLeadership();
+  let pendingCheck: LeadershipCheck | null = null;
+  const leadershipCheck = () => pendingCheck ??= call.broker.confirmLeadership();
   const zone = request.rackId === "" ? null : call.broker.zoneFetch(request.rackId);
-  const shared = { ask, zone };
+  const shared = { leadershipCheck, zone };
   let last: FetchRound;
   const round = await longPoll(async () => last = await FetchRound.read(request, call, shared), {
     clock: call.clock,
@@ -175,7 +175,7 @@ function emptyResult(partitionIndex: number, errorCode: number): PartitionResult
 
 /** State that all rounds of a request share. */
 interface SharedByRounds {
-  readonly ask: () => LeadershipCheck;
+  readonly leadershipCheck: () => LeadershipCheck;
   /** `null` if the client specified no rack. */
   readonly zone: ZoneFetch | null;
 }
@@ -208,13 +208,17 @@ class FetchRound implements Look {
   /** Bytes of the response budget that remain reserved for read buffers. */
   #reservedBytes = 0;
   readonly #releases: (() => void)[] = [];
-  readonly #ask: () => LeadershipCheck;
+  readonly #leadershipCheck: () => LeadershipCheck;
   readonly #zone: ZoneFetch | null;
   readonly #unconfirmed: UnconfirmedEnd[] = [];
 
-  private constructor(request: FetchRequest, call: Call, { ask, zone }: SharedByRounds) {
+  private constructor(
+    request: FetchRequest,
+    call: Call,
+    { leadershipCheck, zone }: SharedByRounds,
+  ) {
     this.#zone = zone;
-    this.#ask = ask;
+    this.#leadershipCheck = leadershipCheck;
     this.#request = request;
     this.#isolation = { isUncommitted: request.isolationLevel !== READ_COMMITTED };
     this.#call = call;
@@ -256,10 +260,10 @@ class FetchRound implements Look {
    */
   async confirmHighWatermarks(): Promise<void> {
     const ageMsMax = this.isSome ? LEADERSHIP_POLL_MS_MIN : LEADERSHIP_POLL_MS_MAX;
-    const isAnswered = await this.#ask().answer((ageMs) => ageMs < ageMsMax);
+    const isConfirmed = await this.#leadershipCheck().wait((ageMs) => ageMs < ageMsMax);
     if (this.#zone !== null) await this.#zone.awaitLeaders(ageMsMax);
     for (const unconfirmed of this.#unconfirmed) {
-      if (isAnswered && this.#isStillEnd(unconfirmed)) continue;
+      if (isConfirmed && this.#isStillEnd(unconfirmed)) continue;
       const { nothing, result } = unconfirmed;
       const end = result.highWatermark + 1;
       Object.assign(result, { highWatermark: end, lastStableOffset: nothing.firstOffset! + 1 });
@@ -306,8 +310,8 @@ class FetchRound implements Look {
         const nothing = this.#emptyResultOf(name, partition);
         results.push(nothing ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
-        const isLong = ++steps % QUICK_PARTITIONS === 0 || nothing === null;
-        if (isLong && turns.isTimeUp) await turns.nextAfter(steps);
+        const isLarge = ++steps % QUICK_PARTITIONS === 0 || nothing === null;
+        if (isLarge && turns.isTimeUp) await turns.nextAfter(steps);
       }
       this.responses.push({ topic, partitions: results });
     }
@@ -353,7 +357,7 @@ class FetchRound implements Look {
       logStartOffset: nothing.startOffset ?? -1,
       records: NO_RECORDS,
     };
-    if (!this.#ask().isAnswered || isFollowed) {
+    if (!this.#leadershipCheck().isConfirmed || isFollowed) {
       this.#unconfirmed.push({ partition, nothing, result, isFollowed });
     }
     return result;
@@ -376,10 +380,10 @@ class FetchRound implements Look {
   async #readBatches(
     read: () => Promise<FetchedMessages>,
   ): Promise<FetchedMessages | "notYet" | null> {
-    const { long } = this.#call;
+    const { large } = this.#call;
     try {
       // ⛔ Don't wait for memory while holding batches, because two clients could deadlock.
-      return this.bytes === 0 ? await long.read(read) : long.fitting(await read());
+      return this.bytes === 0 ? await large.read(read) : large.tryAdmit(await read());
     } catch (error) {
       if (!(error instanceof WouldBlockError)) throw error;
       this.arrivals.add(error.arrival);
@@ -396,7 +400,7 @@ class FetchRound implements Look {
   async #find(
     partition: string,
     request: PartitionRequest,
-    { askedOffset, abortedReads } = { askedOffset: request.fetchOffset, abortedReads: 0 },
+    { requestedOffset, abortedReads } = { requestedOffset: request.fetchOffset, abortedReads: 0 },
   ): Promise<Omit<PartitionResult, "partitionIndex">> {
     const { currentLeaderEpoch, fetchOffset: offset, partitionMaxBytes } = request;
     const { broker, client: { isSarama } } = this.#call;
@@ -407,7 +411,7 @@ class FetchRound implements Look {
     const isFull = leftBytes <= 0 && this.bytes > 0;
     const isOffsets = partition === INTERNAL_OFFSETS_TOPIC;
     const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
-    const bytesMin = offset - askedOffset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
+    const bytesMin = offset - requestedOffset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
     const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
     // ⛔ After skipping aborted batches, block on the bucket. The next round would restart before them and could livelock.
     const isNonBlocking = abortedReads === 0, isZoneLocal = this.#zone?.isLocal ?? false;
@@ -444,7 +448,7 @@ class FetchRound implements Look {
       // ⛔ Skip the gap. Otherwise the client would fetch the same offset forever.
       release?.();
       return await this.#find(partition, { ...request, fetchOffset: next }, {
-        askedOffset,
+        requestedOffset,
         abortedReads: abortedReads + 1,
       });
     }
@@ -453,10 +457,10 @@ class FetchRound implements Look {
     const { buffer } = found.bytes;
     const length = lengthOf(records);
     if (records[0]?.buffer === buffer) {
-      const isLong = length >= OWN_BUFFER_BYTES_MIN;
-      const mayKeep = (isLong || release === undefined) &&
+      const isLarge = length >= OWN_BUFFER_BYTES_MIN;
+      const mayRetain = (isLarge || release === undefined) &&
         mayKeepBuffer({ buffer, length }, this.#reservedBytes);
-      if (mayKeep) this.#reservedBytes -= buffer.byteLength;
+      if (mayRetain) this.#reservedBytes -= buffer.byteLength;
       else records = [concatBytes(records)];
     }
     // ⛔ Release the buffer of copied records now, because the client may stall. A large message keeps its reservation.
@@ -471,7 +475,7 @@ class FetchRound implements Look {
     return {
       errorCode: ERROR_CODES.NONE,
       highWatermark: end,
-      lastStableOffset: isHeldBack ? askedOffset : lastStableOffset,
+      lastStableOffset: isHeldBack ? requestedOffset : lastStableOffset,
       abortedTransactions: isUncommitted ? [] : aborted,
       logStartOffset: startOffset,
       records,

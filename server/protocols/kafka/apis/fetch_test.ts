@@ -4,7 +4,7 @@ import { crc32cByTables, RecordBatchBuilder } from "../../../../storage/mod.ts";
 import { RealClock } from "../../../../world/real/mod.ts";
 import { addValues, producedBatch } from "../../../../tests/helpers/records/mod.ts";
 import type { FetchedMessages } from "../../../partitions/mod.ts";
-import { BufferBudget, LongMessages } from "../../mod.ts";
+import { BufferBudget, LargeMessages } from "../../mod.ts";
 import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols/mod.ts";
 import type { RequestOf } from "../frames.ts";
 import type { Call } from "./api.ts";
@@ -14,8 +14,8 @@ import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
 const BUFFER_BYTES = 1_400_000;
 const VALUE_BYTES = 200_000;
 
-/** Messages, as a read finds them: in a buffer for many. */
-function inLongBuffer(kind: "text" | "batch", count = 1): Uint8Array {
+/** Returns messages as a read does: as a view of a much larger buffer. */
+function inLargeBuffer(kind: "text" | "batch", count = 1): Uint8Array {
   const records = new RecordBatchBuilder();
   const value = "x".repeat(VALUE_BYTES);
   while (records.count < count) {
@@ -28,8 +28,8 @@ function inLongBuffer(kind: "text" | "batch", count = 1): Uint8Array {
   return buffer.subarray(0, bytes.length);
 }
 
-/** Answers a request for `maxBytes` of a partition in which a read finds this. */
-async function answer(found: FetchedMessages, { maxBytes = 50_000, takesParts = false } = {}) {
+/** Handles a Fetch for `maxBytes` from a partition whose read returns the given result. */
+async function response(found: FetchedMessages, { maxBytes = 50_000, takesParts = false } = {}) {
   const clock = new RealClock();
   const budgets = testBudgets(clock, { responses: new BufferBudget(maxBytes) });
   const releases: (() => void)[] = [];
@@ -43,7 +43,7 @@ async function answer(found: FetchedMessages, { maxBytes = 50_000, takesParts = 
     delayMs: () => 0,
     isFinishing: () => false,
     takesParts: () => takesParts,
-    long: new LongMessages(budgets.longMessages, idleConnection()),
+    large: new LargeMessages(budgets.largeMessages, idleConnection()),
     onSent: (release: () => void) => releases.push(release),
   });
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
@@ -58,13 +58,13 @@ async function answer(found: FetchedMessages, { maxBytes = 50_000, takesParts = 
   return { budgets, records, send: () => releases.forEach((release) => release()) };
 }
 
-Deno.test("Fetch holds no long buffer for a client that may never read the few messages in it", async () => {
+Deno.test("Fetch doesn't pin a large buffer for a few messages that the client may never read", async () => {
   for (const kind of ["text", "batch"] as const) {
     for (const isPooled of [true, false]) {
       let held = 1;
       const memory = isPooled && { release: () => held-- };
-      const { budgets, records: [records], send } = await answer(
-        { bytes: inLongBuffer(kind), count: 1, ...memory },
+      const { budgets, records: [records], send } = await response(
+        { bytes: inLargeBuffer(kind), count: 1, ...memory },
       );
       assert.ok(records!.length > VALUE_BYTES);
       assert.ok(records!.buffer.byteLength <= 2 * records!.length, `${kind}: its buffer is long`);
@@ -76,11 +76,11 @@ Deno.test("Fetch holds no long buffer for a client that may never read the few m
   }
 });
 
-Deno.test("Fetch holds the buffer of long batches until they are sent, also in pieces", async () => {
+Deno.test("Fetch holds the buffer of large batches until they are sent, including as slices", async () => {
   for (const takesParts of [false, true]) {
     let held = 1;
-    const found = { bytes: inLongBuffer("batch", 4), count: 4, release: () => held-- };
-    const { records, send } = await answer(found, { maxBytes: 1_000_000, takesParts });
+    const found = { bytes: inLargeBuffer("batch", 4), count: 4, release: () => held-- };
+    const { records, send } = await response(found, { maxBytes: 1_000_000, takesParts });
     assert.deepEqual([records.length, held], [takesParts ? 4 : 1, 1]);
     assert.ok(records.every(({ buffer }) => buffer === found.bytes.buffer));
     send();

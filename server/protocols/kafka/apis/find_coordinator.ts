@@ -50,10 +50,10 @@ export const findCoordinator = api({
 });
 
 async function findNode(keyType: number, { broker, listener }: Call) {
-  const nobody = { nodeId: -1, host: "", port: -1 };
+  const noNode = { nodeId: -1, host: "", port: -1 };
   if (keyType !== GROUP && keyType !== TRANSACTION) {
     const errorMessage = `unsupported coordinator key type ${keyType}`;
-    return { ...nobody, errorCode: ERROR_CODES.INVALID_REQUEST, errorMessage };
+    return { ...noNode, errorCode: ERROR_CODES.INVALID_REQUEST, errorMessage };
   }
   const found = await outcomeOf(async () => {
     const nodeId = await broker.groups.coordinator();
@@ -61,5 +61,5 @@ async function findNode(keyType: number, { broker, listener }: Call) {
     if (node !== undefined) return { nodeId, host: node.host, port: node.port };
     throw new GroupError("unavailable", `coordinator ${nodeId} is not in the local metadata yet`);
   }, "anyNode");
-  return { ...nobody, ...found };
+  return { ...noNode, ...found };
 }

@@ -38,11 +38,11 @@ export const initProducerId = api({
   // A new @platformatic/kafka producer sends 0 instead of -1. Id 0 is never allocated.
   const known = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
   try {
-    const given = await broker.transactions.init(transactionalId, { timeoutMs, known });
+    const assigned = await broker.transactions.init(transactionalId, { timeoutMs, known });
     return {
       errorCode: ERROR_CODES.NONE,
-      producerId: given.producerId,
-      producerEpoch: given.epoch,
+      producerId: assigned.producerId,
+      producerEpoch: assigned.epoch,
     };
   } catch (error) {
     return {

@@ -27,8 +27,12 @@ export const listConfigResources = api({
 }, ({ resourceTypes }, { broker, listener, version }) =>
   outcomeOf(async () => {
     const named = async (resourceType: number, list: () => string[] | Promise<string[]>) => {
-      const isAsked = resourceTypes.length > 0 ? resourceTypes.includes(resourceType) : version > 0;
-      return isAsked ? (await list()).map((resourceName) => ({ resourceName, resourceType })) : [];
+      const isRequested = resourceTypes.length > 0
+        ? resourceTypes.includes(resourceType)
+        : version > 0;
+      return isRequested
+        ? (await list()).map((resourceName) => ({ resourceName, resourceType }))
+        : [];
     };
     const all = await Promise.all([
       named(RESOURCE.topic, () => broker.describeTopics().map(({ name }) => name)),

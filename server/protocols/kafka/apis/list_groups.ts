@@ -28,14 +28,14 @@ export const listGroups = api({
   },
 }, ({ statesFilter, typesFilter }, { broker }) =>
   outcomeOf(async () => {
-    const isWanted = (value: string, filter: readonly string[]) =>
+    const matches = (value: string, filter: readonly string[]) =>
       filter.length === 0 || filter.some((each) => each.toLowerCase() === value.toLowerCase());
     const groups = (await broker.groups.list())
       .map(({ kind: groupType, state, ...group }) => (
         { ...group, groupState: GROUP_STATES[state], groupType }
       ))
       .filter((group) =>
-        isWanted(group.groupState, statesFilter) && isWanted(group.groupType, typesFilter)
+        matches(group.groupState, statesFilter) && matches(group.groupType, typesFilter)
       );
     return { groups };
   }, "anyNode"));

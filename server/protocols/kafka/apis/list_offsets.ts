@@ -4,7 +4,7 @@
  * @module
  */
 
-import { api, askPartitions, type Call, checkEpoch, KafkaError, outcomeOf } from "./api.ts";
+import { api, type Call, checkEpoch, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
 import { READ_COMMITTED } from "./fetch.ts";
 import { readablePartitionOf } from "./names.ts";
 
@@ -49,22 +49,22 @@ export const listOffsets = api({
     }],
   },
 }, async ({ isolationLevel, topics }, call) => ({
-  topics: await askPartitions(topics, call, async ({ name }, partition) => ({
+  topics: await mapPartitions(topics, call, async ({ name }, partition) => ({
     partitionIndex: partition.partitionIndex,
-    ...await outcomeOf(() => placeOf(name, { ...partition, isolationLevel }, call), "read"),
+    ...await outcomeOf(() => findOffset(name, { ...partition, isolationLevel }, call), "read"),
   })),
 }));
 
-interface Asked {
+interface RequestedPartition {
   readonly partitionIndex: number;
   readonly currentLeaderEpoch: number;
   readonly timestamp: number;
   readonly isolationLevel: number;
 }
 
-async function placeOf(
+async function findOffset(
   topic: string,
-  { currentLeaderEpoch, isolationLevel, partitionIndex, timestamp }: Asked,
+  { currentLeaderEpoch, isolationLevel, partitionIndex, timestamp }: RequestedPartition,
   call: Call,
 ): Promise<{ offset?: number; timestamp?: number }> {
   const { broker } = call;

@@ -5,7 +5,7 @@
  */
 
 import { compilePattern } from "../../../features/groups/mod.ts";
-import { api, askAll, outcomeOf } from "./api.ts";
+import { api, mapAll, outcomeOf } from "./api.ts";
 import { STATE_NAMES } from "./describe_transactions.ts";
 
 /** Kafka transaction states that Walrus never uses. */
@@ -39,13 +39,13 @@ export const listTransactions = api({
     const states = new Set(request.stateFilters);
     const producers = new Set(request.producerIdFilters);
     const beforeMs = durationMs < 0 ? Infinity : clock.wallMs() - durationMs;
-    const found = await askAll(await broker.transactions.list(), turns, (id) => {
+    const found = await mapAll(await broker.transactions.list(), turns, (id) => {
       const { producerId, startedMs, transactionalId } = id;
       const transactionState = STATE_NAMES[id.state];
-      const isWanted = (states.size === 0 || states.has(transactionState)) &&
+      const matches = (states.size === 0 || states.has(transactionState)) &&
         (producers.size === 0 || producers.has(producerId)) && startedMs < beforeMs &&
         (regex === null || regex.matches(transactionalId));
-      return Promise.resolve(isWanted ? [{ transactionalId, producerId, transactionState }] : []);
+      return Promise.resolve(matches ? [{ transactionalId, producerId, transactionState }] : []);
     }, 1);
     const known = [...Object.values(STATE_NAMES), ...OTHER_STATES];
     return {

@@ -11,11 +11,11 @@ import type { Encodable } from "../codec/mod.ts";
 import { authorizedOperations } from "./acls.ts";
 import {
   api,
-  askAll,
-  askDistinct,
   type Call,
   codeOf,
   ERROR_CODES,
+  mapAll,
+  mapDistinct,
   OPERATIONS_UNKNOWN,
 } from "./api.ts";
 import {
@@ -99,8 +99,8 @@ export const metadata = api({
   const mayCreate = () => allowAutoTopicCreation && created++ < CREATED_MAX;
   const isAll = topics === null || (version === 0 && topics.length === 0);
   const described = isAll
-    ? await askAll(allTopics(broker), budgets.turns, (topic) => ledResult(broker, topic))
-    : await askDistinct(
+    ? await mapAll(allTopics(broker), budgets.turns, (topic) => ledResult(broker, topic))
+    : await mapDistinct(
       topics,
       budgets.turns,
       (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
@@ -113,7 +113,7 @@ export const metadata = api({
       ? described.map((topic) => withOperations(topic, call))
       : described,
     clusterAuthorizedOperations: authorizedOperations(call, {
-      isAsked: wants.includeClusterAuthorizedOperations,
+      isRequested: wants.includeClusterAuthorizedOperations,
       resource: "cluster",
     }),
   };
@@ -146,9 +146,9 @@ function rejectTopics(
 
 /** Adds the topic's authorized operations. */
 export function withOperations(topic: TopicResult, call: Call): TopicResult {
-  const isAsked = topic.errorCode === ERROR_CODES.NONE;
-  const asked = { isAsked, resource: "topic" as const, name: topic.name ?? "" };
-  return { ...topic, topicAuthorizedOperations: authorizedOperations(call, asked) };
+  const isRequested = topic.errorCode === ERROR_CODES.NONE;
+  const requested = { isRequested, resource: "topic" as const, name: topic.name ?? "" };
+  return { ...topic, topicAuthorizedOperations: authorizedOperations(call, requested) };
 }
 
 /** Returns the cluster id, the controller and the brokers. */
@@ -169,12 +169,12 @@ export function clusterFields({ broker, listener }: Call): {
 /** Returns the metadata or the error code of one topic. */
 export async function resultFor(
   broker: Broker,
-  asked: RequestedTopic,
+  requested: RequestedTopic,
   mayCreate: () => boolean,
 ): Promise<TopicResult> {
-  const { topicId } = asked;
-  const isById = hasId(asked);
-  const name = isById ? null : asked.name ?? "";
+  const { topicId } = requested;
+  const isById = hasId(requested);
+  const name = isById ? null : requested.name ?? "";
   const missing = { name, topicId, partitions: [] };
   if (name !== null && !isKafkaTopicName(name) && !isInternalTopic(name)) {
     return { ...missing, errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION };

@@ -17,7 +17,7 @@ import { isKafkaTopicName } from "./names.ts";
 const COMMIT_BATCH_SIZE = 1000;
 
 /** A name that matches no partition. */
-const NOWHERE = "";
+const INVALID_PARTITION = "";
 
 /** Version 3: throttle time. 5: no retention time. 6: leader epoch. 7: static membership. 9: KIP-848 members. */
 export const offsetCommit = api({
@@ -51,7 +51,7 @@ export const offsetCommit = api({
 }, async (request, { broker, budgets: { turns } }) => {
   const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
   const member = { generation, memberId, instanceId: request.groupInstanceId };
-  const commit = (some: OffsetToCommit[]) => broker.groups.commit(groupId, member, some);
+  const commit = (batch: OffsetToCommit[]) => broker.groups.commit(groupId, member, batch);
   return { topics: withCodes(topics, await commitAll(offsetsOf(topics), turns, commit)) };
 });
 
@@ -81,17 +81,17 @@ export function offsetsOf(
 export async function commitAll(
   offsets: readonly OffsetToCommit[],
   turns: Scheduler,
-  commit: (some: OffsetToCommit[]) => Promise<readonly unknown[]>,
+  commit: (batch: OffsetToCommit[]) => Promise<readonly unknown[]>,
 ): Promise<unknown[]> {
   const errors: unknown[] = [];
   try {
     while (errors.length < offsets.length) {
-      const some = offsets.slice(errors.length, errors.length + COMMIT_BATCH_SIZE);
+      const batch = offsets.slice(errors.length, errors.length + COMMIT_BATCH_SIZE);
       if (errors.length > 0) {
-        some[0] = { ...some[0]!, isContinuation: true };
+        batch[0] = { ...batch[0]!, isContinuation: true };
         await turns.next("request");
       }
-      errors.push(...await commit(some));
+      errors.push(...await commit(batch));
     }
   } catch (error) {
     // ⛔ Fail the remaining chunks. Each attempt can take seconds, during which the client may time out and commit
@@ -103,7 +103,7 @@ export async function commitAll(
 
 /** Returns a partition's internal name. Internal topics are treated as unknown topics. */
 export function offsetName(topic: string, index: number): string {
-  return isKafkaTopicName(topic) && index >= 0 ? partitionName(topic, index) : NOWHERE;
+  return isKafkaTopicName(topic) && index >= 0 ? partitionName(topic, index) : INVALID_PARTITION;
 }
 
 /** Groups per-partition results, which are in request order, by topic. */

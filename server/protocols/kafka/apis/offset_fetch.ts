@@ -8,7 +8,7 @@ import { OffsetPendingError } from "../../../common/mod.ts";
 import type { CommittedGroupOffset } from "../../../features/groups/offsets/mod.ts";
 import type { MemberOfGeneration } from "../../../features/groups/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
-import { api, askDistinct, type Call, codeOf, ERROR_CODES, optional } from "./api.ts";
+import { api, type Call, codeOf, ERROR_CODES, mapDistinct, optional } from "./api.ts";
 import { offsetName } from "./offset_commit.ts";
 
 type RequestedTopics = readonly {
@@ -16,7 +16,7 @@ type RequestedTopics = readonly {
   readonly partitionIndexes: readonly number[];
 }[];
 
-const ASKED = [{ name: "string", partitionIndexes: ["int32"] }] as const;
+const REQUESTED_TOPICS = [{ name: "string", partitionIndexes: ["int32"] }] as const;
 const FOUND = [{
   name: "string",
   partitions: [{
@@ -40,12 +40,12 @@ export const offsetFetch = api({
   isLookup: true,
   request: {
     groupId: { type: "string", until: 7, default: "" },
-    topics: { type: ASKED, until: 7, nullable: 2, default: [] },
+    topics: { type: REQUESTED_TOPICS, until: 7, nullable: 2, default: [] },
     groups: optional([{
       groupId: "string",
       memberId: { type: "string", since: 9, nullable: 9, default: null },
       memberEpoch: { type: "int32", since: 9, default: -1 },
-      topics: { type: ASKED, nullable: 8 },
+      topics: { type: REQUESTED_TOPICS, nullable: 8 },
     }], { since: 8 }),
     requireStable: { type: "bool", since: 7, default: false },
   },
@@ -62,7 +62,7 @@ export const offsetFetch = api({
 }, async ({ groupId, groups, requireStable, topics }, call) => {
   if (call.version < 8) return await fetchGroup({ groupId, topics, requireStable }, call);
   return {
-    groups: await askDistinct(
+    groups: await mapDistinct(
       groups,
       call.budgets.turns,
       ({ groupId }) => groupId,
@@ -107,8 +107,8 @@ async function fetchGroup(
     const found = await broker.groups.fetchOffsets(groupId, names ?? null);
     const resultOf = (name: string) =>
       pending.has(name) ? new OffsetPendingError(groupId, name) : found.get(name);
-    const asked = topics ?? topicsOf(found.keys());
-    return { errorCode: ERROR_CODES.NONE, topics: fields(asked, resultOf) };
+    const requested = topics ?? topicsOf(found.keys());
+    return { errorCode: ERROR_CODES.NONE, topics: fields(requested, resultOf) };
   } catch (error) {
     return {
       errorCode: codeOf(error, "positions"),

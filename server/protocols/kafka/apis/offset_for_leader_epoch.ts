@@ -5,7 +5,7 @@
  * @module
  */
 
-import { api, askPartitions, checkEpoch, outcomeOf } from "./api.ts";
+import { api, checkEpoch, mapPartitions, outcomeOf } from "./api.ts";
 import { readablePartitionOf } from "./names.ts";
 
 /** Version 3: replica id. */
@@ -37,10 +37,10 @@ export const offsetForLeaderEpoch = api({
     }],
   },
 }, async ({ topics }, call) => ({
-  topics: await askPartitions(topics, call, async ({ topic }, asked) => ({
-    partition: asked.partition,
+  topics: await mapPartitions(topics, call, async ({ topic }, requested) => ({
+    partition: requested.partition,
     ...await outcomeOf(async () => {
-      const { currentLeaderEpoch, leaderEpoch, partition } = asked;
+      const { currentLeaderEpoch, leaderEpoch, partition } = requested;
       const name = readablePartitionOf(topic, partition);
       await checkEpoch(call, name, currentLeaderEpoch);
       return await call.broker.epochEnd(name, leaderEpoch);

@@ -16,12 +16,12 @@ import { DisconnectError } from "../../mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
 import {
   api,
-  askAll,
   type Call,
   ERROR_CODES,
   errorFields,
   KafkaError,
   type KafkaParts,
+  mapAll,
   optional,
   type RequestTo,
   type ResponseOf,
@@ -31,7 +31,7 @@ import { partitionOf } from "./names.ts";
 /** Headroom between the maximum batch size and the frame limit, for the request's other fields, in bytes. */
 const REQUEST_HEAD_BYTES = 64 * 1024;
 /** Maximum number of concurrent appends per request. An unknown partition costs up to 0.2 ms. */
-const PARTITIONS_AT_ONCE = 256;
+const PARTITIONS_PER_STEP = 256;
 /** The versions that introduced TRANSACTION_ABORTABLE and implicit partition registration. */
 const ABORTABLE_SINCE = 11;
 const ADDS_SINCE = 12;
@@ -79,7 +79,7 @@ export const PRODUCE = {
 type ProduceRequest = RequestTo<typeof PRODUCE>;
 type ProduceResponse = ResponseOf<typeof PRODUCE>;
 type PartitionData = ProduceRequest["topicData"][number]["partitionData"][number] & {
-  /** Size of a batch that was skipped when the request was read (`long_produce.ts`). */
+  /** Size of a batch that was skipped when the request was read (`oversized_produce.ts`). */
   omittedBytes?: number;
 };
 type PartitionResult = ProduceResponse["responses"][number]["partitionResponses"][number];
@@ -121,17 +121,17 @@ export function acksZeroError({ errorCode, errorMessage }: PartitionResult): Err
 }
 
 function appendAll(all: readonly ProducedPartition[], call: Call): Promise<unknown> {
-  if (all.length <= PARTITIONS_AT_ONCE) return appendTogether(all);
+  if (all.length <= PARTITIONS_PER_STEP) return appendConcurrently(all);
   const { promise: haveBegun, resolve: onBegun } = Promise.withResolvers<void>();
   call.holdBack(haveBegun);
-  return askAll(all, call.budgets.turns, (partition) => {
+  return mapAll(all, call.budgets.turns, (partition) => {
     const appended = new Promise<void>((resolve) => partition.append(resolve));
     if (partition === all.at(-1)) onBegun();
     return appended;
-  }, PARTITIONS_AT_ONCE);
+  }, PARTITIONS_PER_STEP);
 }
 
-function appendTogether(all: readonly ProducedPartition[]): Promise<void> {
+function appendConcurrently(all: readonly ProducedPartition[]): Promise<void> {
   return new Promise((resolve) => {
     let waiting = all.length + 1;
     const onDone = () => {
@@ -204,7 +204,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
 
   reject(error: unknown): void {
     this.logStartOffset = -1;
-    Object.assign(this, refusal(this.index, errorFor(error, this.#shared.call.version)));
+    Object.assign(this, errorResult(this.index, errorFor(error, this.#shared.call.version)));
     this.#onDone();
   }
 }
@@ -229,7 +229,7 @@ export function isStored({ responses }: ProduceResponse): boolean {
 }
 
 /** Returns the partition response for a rejected batch. */
-export function refusal(index: number, error: unknown): PartitionResult {
+export function errorResult(index: number, error: unknown): PartitionResult {
   const fields = errorFields(error, "produce");
   const isRecord = fields.errorCode === ERROR_CODES.INVALID_RECORD;
   const messages = isRecord && error instanceof RecordBatchError ? error.messages : [];

@@ -9,11 +9,11 @@ import { InvalidReplicationFactorError, UnknownTopicError } from "../../../commo
 import type { Decoded } from "../codec/mod.ts";
 import {
   api,
-  askAll,
   type Call,
   ERROR_CODES,
   type ErrorFields,
   KafkaError,
+  mapAll,
   outcomeOf,
   RESULT,
 } from "./api.ts";
@@ -50,7 +50,7 @@ export const alterPartitionReassignments = api({
   allowReplicationFactorChange,
   errorCode: ERROR_CODES.NONE,
   errorMessage: null,
-  responses: await askAll(mergeByName(topics), call.budgets.turns, async (topic) => {
+  responses: await mapAll(mergeByName(topics), call.budgets.turns, async (topic) => {
     const { errorCode, errorMessage }: ErrorFields = await outcomeOf(() =>
       reassign(topic, { allowReplicationFactorChange, call })
     );
@@ -121,9 +121,9 @@ export const listPartitionReassignments = api({
       }],
     }],
   },
-}, ({ topics: asked }, { broker }) =>
+}, ({ topics: requested }, { broker }) =>
   outcomeOf(async () => {
-    const byName = asked && Map.groupBy(asked, ({ name }) => name);
+    const byName = requested && Map.groupBy(requested, ({ name }) => name);
     const reports = await broker.reassignments(byName && [...byName.keys()]);
     const topics = reports.map(({ inProgress, topic: name }) => {
       const indexes = byName && new Set(byName.get(name)!.flatMap((each) => each.partitionIndexes));

@@ -1,6 +1,6 @@
 /**
- * How a connection logs in: SaslHandshake names the mechanism, SaslAuthenticate carries its messages. After a handshake
- * of version 0, they come without a request around them, each with its length before it.
+ * SASL authentication. SaslHandshake selects the mechanism, and SaslAuthenticate carries its tokens. After a version 0
+ * handshake, the client sends raw length-prefixed tokens instead of SaslAuthenticate requests.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { errorCodeOf } from "../../../common/mod.ts";
 import { api, ERROR_CODES, errorFields, NO_ERROR, RESULT } from "./api.ts";
 import { MECHANISMS, NOTHING } from "./sasl_login.ts";
 
-/** Begins a login. Version 1: SaslAuthenticate carries its messages. */
+/** Starts authentication. With version 1, the tokens are sent in SaslAuthenticate requests. */
 export const saslHandshake = api({
   key: 17,
   versions: [0, 1],
@@ -18,12 +18,12 @@ export const saslHandshake = api({
   request: { mechanism: "string" },
   response: { errorCode: "int16", mechanisms: ["string"] },
 }, ({ mechanism }, { login, version }) => {
-  const isKnown = login.begin(mechanism, { isBare: version === 0 });
+  const isKnown = login.begin(mechanism, { isRawToken: version === 0 });
   const errorCode = ERROR_CODES[isKnown ? "NONE" : "UNSUPPORTED_SASL_MECHANISM"];
   return { errorCode, mechanisms: MECHANISMS };
 });
 
-/** Takes one message of the login's mechanism. Version 1: how long the login is valid. */
+/** Evaluates one SASL token. Version 1 adds the session lifetime. */
 export const saslAuthenticate = api({
   key: 36,
   versions: [0, 2],
@@ -39,7 +39,7 @@ export const saslAuthenticate = api({
   try {
     return { ...NO_ERROR, authBytes: await login.next(authBytes) };
   } catch (error) {
-    // A client may give up at an answer. After a closed connection it tries another node.
+    // Clients may treat an error response as fatal. Closing the connection makes them try another node.
     if (errorCodeOf(error) === "unavailable") throw error;
     return { ...errorFields(error), authBytes: NOTHING };
   }

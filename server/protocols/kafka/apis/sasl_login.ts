@@ -18,81 +18,81 @@ export const MECHANISMS: readonly string[] = [PLAIN, ...SCRAM_MECHANISMS];
 export const LENGTH_BYTES = 4;
 export const NOTHING = new Uint8Array(0);
 
-/** Takes a client's message, and returns the answer. `isDone`: the client has logged in. */
-export type Exchange = (message: Uint8Array) => Promise<{ answer: Uint8Array; isDone: boolean }>;
+/** Evaluates a client token and returns the server's response. `isDone` is true once the client is authenticated. */
+export type Exchange = (message: Uint8Array) => Promise<{ response: Uint8Array; isDone: boolean }>;
 
-/** The logins of one connection. */
+/** Tracks the SASL exchange of one connection. The Kafka session owns it. */
 export class SaslLogin {
   readonly #access: Access;
-  /** `null`: no handshake has begun one, or it is over. */
+  /** The exchange in progress, or `null` before a handshake and after completion. */
   #exchange: Exchange | null = null;
-  #isBare = false;
+  #isRawToken = false;
   #hasFailed = false;
 
   constructor(access: Access) {
     this.#access = access;
   }
 
-  /** Whether the next message comes without a request around it. */
-  get isBare(): boolean {
-    return this.#isBare && this.#exchange !== null;
+  /** Whether the next frame is a raw SASL token without a request header. */
+  get isRawToken(): boolean {
+    return this.#isRawToken && this.#exchange !== null;
   }
 
-  /** Whether a login was refused. The connection is closed after the answer. */
+  /** Whether authentication failed. The session then closes the connection after the response. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }
 
-  /** Begins a login. Returns false if there is no such mechanism. */
-  begin(mechanism: string, { isBare }: { isBare: boolean }): boolean {
+  /** Starts an exchange. Returns false if the mechanism is unsupported. */
+  begin(mechanism: string, { isRawToken }: { isRawToken: boolean }): boolean {
     this.#hasFailed = !MECHANISMS.includes(mechanism);
     if (this.#hasFailed) return false;
-    this.#isBare = isBare;
+    this.#isRawToken = isRawToken;
     this.#exchange = mechanism === PLAIN
       ? (message) => this.#logInPlain(message)
       : this.#startScram(mechanism as ScramMechanism);
     return true;
   }
 
-  /** Takes the client's next message, and returns the answer. Rejects if the login is refused. */
+  /** Evaluates the client's next token and returns the response. Throws if authentication fails. */
   async next(message: Uint8Array): Promise<Uint8Array> {
     const exchange = this.#exchange;
     this.#exchange = null;
     try {
       if (exchange === null) {
-        throw new KafkaError("ILLEGAL_SASL_STATE", "a login begins with SaslHandshake");
+        throw new KafkaError("ILLEGAL_SASL_STATE", "SaslAuthenticate must follow a SaslHandshake");
       }
-      const { answer, isDone } = await exchange(message);
+      const { response, isDone } = await exchange(message);
       if (!isDone) this.#exchange = exchange;
-      return answer;
+      return response;
     } catch (error) {
       this.#hasFailed = true;
       throw error;
     }
   }
 
-  /** The same for a message without a request. Kafka's protocol has no answer to a wrong one: close the connection. */
-  async nextBare(message: Uint8Array): Promise<readonly Uint8Array[]> {
-    const answer = await this.next(message);
+  /** Like {@link next} for a raw token. This format has no error response, so on failure the caller must disconnect. */
+  async nextRawToken(message: Uint8Array): Promise<readonly Uint8Array[]> {
+    const response = await this.next(message);
     const length = new Uint8Array(LENGTH_BYTES);
-    putInt32(length, 0, answer.length);
-    return [length, answer];
+    putInt32(length, 0, response.length);
+    return [length, response];
   }
 
   async #logInPlain(message: Uint8Array) {
     const login = parsePlain(message);
-    // An empty name would stand for the cluster's own password, which isn't for Kafka clients.
+    // An empty username would select the cluster password, which Kafka clients must not use.
     if (login === null || login.user === "") {
-      throw new UnauthenticatedError("PLAIN needs a user's name and password");
+      throw new UnauthenticatedError("SASL/PLAIN requires a username and a password");
     }
     await this.#access.logIn(login.user, login.password);
-    return { answer: NOTHING, isDone: true };
+    return { response: NOTHING, isDone: true };
   }
 
   #startScram(mechanism: ScramMechanism): Exchange {
     const exchange = this.#access.startScram(mechanism);
     return async (message) => ({
-      answer: await exchange.next(message),
+      response: await exchange.next(message),
       isDone: exchange.isDone,
     });
   }

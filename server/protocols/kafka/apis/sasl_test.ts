@@ -53,7 +53,7 @@ async function topicsOf(client: TestClient): Promise<string[]> {
   return topics.map(({ name }) => name!);
 }
 
-Deno.test("A Kafka client logs in with each mechanism", async () => {
+Deno.test("A Kafka client can authenticate with each SASL mechanism", async () => {
   const connect = await guarded();
   const plain = connect();
   const { errorCode } = await logIn(plain, "PLAIN", ["\0alice\0sesame"]);
@@ -67,21 +67,21 @@ Deno.test("A Kafka client logs in with each mechanism", async () => {
   }
 });
 
-Deno.test("A wrong password is answered with the reason, and the connection is closed", async () => {
+Deno.test("An invalid password gets an error response, and the connection is closed", async () => {
   const connect = await guarded();
   const [plain, scram] = [connect(), connect()];
-  const refusals = [
+  const rejections = [
     await logIn(plain, "PLAIN", ["\0alice\0sesam"]),
     await logInScram(scram, "SCRAM-SHA-512", "sesam"),
   ];
-  for (const { errorCode, errorMessage } of refusals) {
+  for (const { errorCode, errorMessage } of rejections) {
     assert.equal(errorCode, ERROR_CODES.SASL_AUTHENTICATION_FAILED);
     assert.match(errorMessage!, /wrong password/);
   }
   await Promise.all([plain.ended, scram.ended]);
 });
 
-Deno.test("SaslHandshake names the mechanisms to a client that wants another one", async () => {
+Deno.test("SaslHandshake lists the supported mechanisms if the requested one is unsupported", async () => {
   const client = (await guarded())();
   const { errorCode, mechanisms } = await client.ask("SaslHandshake", 1, { mechanism: "GSSAPI" });
   assert.equal(errorCode, ERROR_CODES.UNSUPPORTED_SASL_MECHANISM);
@@ -89,7 +89,7 @@ Deno.test("SaslHandshake names the mechanisms to a client that wants another one
   await client.ended;
 });
 
-Deno.test("A login begins with a handshake", async () => {
+Deno.test("SaslAuthenticate requires a preceding handshake", async () => {
   const client = (await guarded())();
   const { errorCode } = await client.ask("SaslAuthenticate", 2, {
     authBytes: bytes("\0alice\0sesame"),
@@ -97,7 +97,7 @@ Deno.test("A login begins with a handshake", async () => {
   assert.equal(errorCode, ERROR_CODES.ILLEGAL_SASL_STATE);
 });
 
-Deno.test("After a handshake of version 0 the login has no requests around it", async () => {
+Deno.test("After a version 0 handshake, SASL tokens are sent without request headers", async () => {
   const connect = await guarded();
   const client = connect();
   await client.ask("SaslHandshake", 0, { mechanism: "SCRAM-SHA-256" });
@@ -112,7 +112,7 @@ Deno.test("After a handshake of version 0 the login has no requests around it", 
   await assert.rejects(wrong.ended, UnauthenticatedError);
 });
 
-Deno.test("Without a login, a client is refused each topic that it asks for, and nothing else is served", async () => {
+Deno.test("An unauthenticated client is denied each requested topic and all other operations", async () => {
   const connect = await guarded();
   const client = connect();
   assert.equal((await client.ask("ApiVersions", 4, {})).errorCode, ERROR_CODES.NONE);
@@ -128,14 +128,14 @@ Deno.test("Without a login, a client is refused each topic that it asks for, and
   assert.match(created.topics[0]?.errorMessage ?? "", /log in/);
 });
 
-Deno.test("A client that must log in first is disconnected when it announces a long request", async () => {
+Deno.test("An unauthenticated client is disconnected when it sends a large length prefix", async () => {
   const client = (await guarded())();
-  const ended = assert.rejects(client.ended, /its request has 65537 bytes, and the limit is 65536/);
+  const ended = assert.rejects(client.ended, /request of 65537 bytes exceeds the limit of 65536/);
   await client.send(Uint8Array.of(0, 1, 0, 1)); // 65,537 bytes
   await ended;
 });
 
-Deno.test("A client whose password has changed is disconnected, and gets no error that it would take for final", async () => {
+Deno.test("A client whose password has changed is disconnected without a fatal error", async () => {
   const { broker, connect, users } = await nodeWithUser();
   const produce = async (client: TestClient, partitions: number) => {
     const records = producedBatch({ values: ["a"] });
@@ -144,7 +144,7 @@ Deno.test("A client whose password has changed is disconnected, and gets no erro
     const { responses } = await client.ask("Produce", 9, { acks: -1, topicData });
     return responses[0]!.partitionResponses.map(({ errorCode }) => errorCode);
   };
-  // One batch takes another way than two.
+  // One batch uses the fast path, and two use the general path.
   for (const partitions of [1, 2]) {
     const client = connect();
     await logIn(client, "PLAIN", [`\0alice\0${USER.password}`]);
@@ -152,7 +152,7 @@ Deno.test("A client whose password has changed is disconnected, and gets no erro
     broker.committing = promise;
     const [first, second] = client.together(() => [
       produce(client, partitions),
-      // It is handled when the first one is done.
+      // This request is handled after the first one completes.
       client.ask("Metadata", 9, { topics: [{ name: "t" }] }),
     ]);
     const { next } = await broker.offsets("t");
@@ -161,10 +161,10 @@ Deno.test("A client whose password has changed is disconnected, and gets no erro
     }
     await users.put(USER.user, { password: "another" });
     const third = produce(client, partitions);
-    const refused = [second, third].map((each) => assert.rejects(each, /closed the connection/));
+    const rejected = [second, third].map((each) => assert.rejects(each, /closed the connection/));
     commit();
     assert.deepEqual(await first, Array(partitions).fill(ERROR_CODES.NONE), "it was stored");
-    await Promise.all(refused);
+    await Promise.all(rejected);
     await client.ended;
     await users.put(USER.user, { password: USER.password });
   }

@@ -1,5 +1,5 @@
 /**
- * DescribeUserScramCredentials and AlterUserScramCredentials: users and their passwords.
+ * DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554): manage users and their SCRAM credentials.
  *
  * @module
  */
@@ -10,12 +10,12 @@ import { credentialOfSalted } from "../../../auth/mod.ts";
 import type { Decoded, Encodable } from "../codec/mod.ts";
 import { api, errorFields, KafkaError, NO_ERROR, outcomeOf, RESULT } from "./api.ts";
 
-/** Kafka's numbers for the mechanisms. */
+/** Kafka's wire codes for the SCRAM mechanisms. */
 const MECHANISM: Readonly<Record<ScramMechanism, number>> = {
   "SCRAM-SHA-256": 1,
   "SCRAM-SHA-512": 2,
 };
-/** Kafka's limits. Its clients refuse fewer. */
+/** Kafka's range for the iteration count. Its clients reject a lower count. */
 const ITERATIONS_MIN = 4096;
 const ITERATIONS_MAX = 16_384;
 
@@ -33,7 +33,7 @@ const UPSERTION = {
   saltedPassword: "bytes",
 } as const;
 
-/** Says which users there are, and by which mechanisms they can log in. The only version. */
+/** Lists users with their SCRAM mechanisms and iteration counts. */
 export const describeUserScramCredentials = api({
   key: 50,
   versions: [0, 0],
@@ -59,13 +59,13 @@ export const describeUserScramCredentials = api({
       ? known.keys()
       : new Set(users.map(({ name }) => name));
     const results = [...names].map((user) => {
-      const missing = new KafkaError("RESOURCE_NOT_FOUND", `there is no user ${user}`);
+      const missing = new KafkaError("RESOURCE_NOT_FOUND", `user ${user} not found`);
       return known.get(user) ?? { user, ...errorFields(missing), credentialInfos: [] };
     });
     return { results };
   }));
 
-/** Creates users, and gives them new passwords. The client has salted them. The only version. */
+/** Creates, replaces and deletes credentials. The client sends salted passwords. */
 export const alterUserScramCredentials = api({
   key: 51,
   versions: [0, 0],
@@ -99,7 +99,8 @@ export const alterUserScramCredentials = api({
 function credentialsOf(upsertions: readonly Decoded<typeof UPSERTION>[]): ScramCredential[] {
   const credentials = upsertions.map(({ iterations, mechanism, salt, saltedPassword }) => {
     if (iterations < ITERATIONS_MIN || iterations > ITERATIONS_MAX) {
-      const message = `iterations are ${ITERATIONS_MIN} to ${ITERATIONS_MAX}, not ${iterations}`;
+      const message =
+        `invalid iteration count ${iterations}: expected ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`;
       throw new KafkaError("UNACCEPTABLE_CREDENTIAL", message);
     }
     return credentialOfSalted(saltedPassword, {
@@ -109,7 +110,7 @@ function credentialsOf(upsertions: readonly Decoded<typeof UPSERTION>[]): ScramC
     });
   });
   if (new Set(credentials.map(({ mechanism }) => mechanism)).size < credentials.length) {
-    const message = "the request has two passwords for one mechanism of a user";
+    const message = "the request has more than one credential for the same user and mechanism";
     throw new KafkaError("DUPLICATE_RESOURCE", message);
   }
   return credentials;
@@ -118,6 +119,6 @@ function credentialsOf(upsertions: readonly Decoded<typeof UPSERTION>[]): ScramC
 function mechanismOf(code: number): ScramMechanism {
   const mechanism = SCRAM_MECHANISMS.find((mechanism) => MECHANISM[mechanism] === code);
   if (mechanism !== undefined) return mechanism;
-  const message = `the mechanisms are ${SCRAM_MECHANISMS.join(" and ")}`;
+  const message = `unknown SCRAM mechanism ${code}: expected ${SCRAM_MECHANISMS.join(" or ")}`;
   throw new KafkaError("UNSUPPORTED_SASL_MECHANISM", message);
 }

@@ -23,7 +23,7 @@ function upsertion(name: string, mechanism: number, iterations = 4096) {
   return { name, mechanism, iterations, salt, saltedPassword };
 }
 
-Deno.test("AlterUserScramCredentials makes a user that can log in", async () => {
+Deno.test("AlterUserScramCredentials creates a user that can authenticate", async () => {
   const { client, control } = setup();
   const { results } = await client.ask("AlterUserScramCredentials", 0, {
     upsertions: [upsertion("alice", SHA_256), upsertion("alice", SHA_512, 8192)],
@@ -56,7 +56,7 @@ Deno.test("AlterUserScramCredentials makes a user that can log in", async () => 
   ]);
 });
 
-Deno.test("AlterUserScramCredentials refuses what clients couldn't use, each user with its error", async () => {
+Deno.test("AlterUserScramCredentials rejects unusable credentials with an error per user", async () => {
   const { client } = setup();
   const { results } = await client.ask("AlterUserScramCredentials", 0, {
     deletions: [{ name: "nobody", mechanism: SHA_256 }],
@@ -78,12 +78,12 @@ Deno.test("AlterUserScramCredentials refuses what clients couldn't use, each use
   });
 });
 
-Deno.test("AlterUserScramCredentials doesn't look through all names for each of them", async () => {
-  let looks = 0;
+Deno.test("AlterUserScramCredentials doesn't take quadratic time in the number of users", async () => {
+  let reads = 0;
   const deletions = Array.from({ length: 1000 }, (_, i) => ({
     mechanism: SHA_256,
     get name() {
-      looks++;
+      reads++;
       return `u${i}`;
     },
   }));
@@ -91,5 +91,5 @@ Deno.test("AlterUserScramCredentials doesn't look through all names for each of 
   const request = { deletions, upsertions: [] };
   const { results } = (await alterUserScramCredentials.handle(request, call))!;
   assert.equal(results.length, deletions.length);
-  assert.ok(looks < 5 * deletions.length, `${looks} looks`);
+  assert.ok(reads < 5 * deletions.length, `${reads} looks`);
 });

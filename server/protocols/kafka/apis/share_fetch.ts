@@ -1,6 +1,6 @@
 /**
- * ShareFetch and ShareAcknowledge (KIP-932): a member of a share group takes messages from the queues of the group's name, and
- * says what became of them. Any node serves them, so no answer names another leader.
+ * ShareFetch and ShareAcknowledge (KIP-932): a share group member acquires and acknowledges records. The queues that it
+ * consumes have the group's name. Any node serves these requests, so responses never redirect to another leader.
  *
  * @module
  */
@@ -12,24 +12,24 @@ import { type Acknowledgement, GROUP_SETTINGS, type Taken } from "../../../featu
 import type { Decoded } from "../codec/mod.ts";
 import {
   api,
-  askAll,
   type Call,
   type ErrorFields,
   errorFields,
   KafkaError,
+  mapAll,
   NO_ERROR,
   outcomeOf,
 } from "./api.ts";
-import { CLOSES, OPENS, type ShareSession } from "./share_sessions.ts";
+import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSession } from "./share_sessions.ts";
 
-/** By Kafka's numbers. 0 is for an offset without a message. */
+/** Queue actions, indexed by Kafka's acknowledge type. Type 0 is a gap, an offset without a record. */
 const ACTIONS = ["accept", "accept", "release", "reject", "extend"] as const;
 const WAIT_MS_MAX = 60_000;
-/** A member above its quota waits up to this time for its empty response, milliseconds. Its next acknowledgements wait, too. */
+/** Maximum delay of a throttled member's empty response, in milliseconds. It also delays the next acknowledgements. */
 const THROTTLED_WAIT_MS = 500;
-/** The limit of a response while the memory for responses is short, bytes. */
+/** Maximum response size while the response budget is exhausted, in bytes. */
 const SMALL_RESPONSE_BYTES = 16 * 1024;
-const OF_KAFKA = { isShareGroup: true };
+const SHARE_GROUP = { isShareGroup: true };
 
 const TEXT = { type: "string", nullable: 0, default: null } as const;
 const SESSION = {
@@ -52,13 +52,13 @@ const HEAD = {
   errorMessage: TEXT,
 } as const;
 
-/** Version 2: leases can be extended, and `maxRecords` can be exact. Here it always is. */
+/** Version 2 adds lock renewal and a strict mode for `maxRecords`. Walrus always enforces `maxRecords` strictly. */
 export const shareFetch = api({
   key: 78,
   versions: [1, 2],
   flexible: 0,
   isPrompt: true,
-  // It carries acknowledgements. A member above its quota gets no messages.
+  // Not throttled, because it carries acknowledgements. A member over quota receives no records instead.
   isNeverDelayed: true,
   request: {
     ...SESSION,
@@ -96,28 +96,32 @@ export const shareFetch = api({
     const hasAcknowledgements = topics.some(({ partitions }) =>
       partitions.some(({ acknowledgementBatches }) => acknowledgementBatches.length > 0)
     );
-    if (epoch === OPENS && hasAcknowledgements) {
-      throw new KafkaError("INVALID_REQUEST", "a new session has nothing to acknowledge");
+    if (epoch === INITIAL_EPOCH && hasAcknowledgements) {
+      throw new KafkaError(
+        "INVALID_REQUEST",
+        "the first request of a share session must not contain acknowledgements",
+      );
     }
     const session = call.shareSessions().mustFind(request, call.broker);
     const sizeBefore = session.size;
     for (const { partitions, topicId } of topics) {
       session.add(topicId, partitions.map(({ partitionIndex }) => partitionIndex));
     }
-    for (const { partitions, topicId } of forgottenTopicsData) session.forget(topicId, partitions);
+    for (const { partitions, topicId } of forgottenTopicsData) session.remove(topicId, partitions);
     if (session.size > sizeBefore) call.shareSessions().mustHaveCapacityFor(session);
-    const answers = new Answers();
-    // The next messages are read while the acknowledgements go to the disks.
-    const acknowledged = acknowledgeAll(request, { answers, call, session });
+    const results = new PartitionResults();
+    // Read the next records while the acknowledgements are being persisted.
+    const acknowledged = acknowledgeAll(request, { results, call, session });
     await Promise.all([
       acknowledged,
-      epoch !== CLOSES && !isRenewAck && take(request, { answers, call, session, acknowledged }),
+      epoch !== FINAL_EPOCH && !isRenewAck &&
+      take(request, { results, call, session, acknowledged }),
     ]);
     return {
       acquisitionLockTimeoutMs: settingsOf(session).leaseMs,
-      responses: answers.map(({ acknowledged, fetched, taken }) => ({
+      responses: results.map(({ acknowledged, fetched, acquired }) => ({
         ...fetched,
-        ...recordsOf(taken),
+        ...recordsOf(acquired),
         acknowledgeErrorCode: acknowledged.errorCode,
         acknowledgeErrorMessage: acknowledged.errorMessage,
       })),
@@ -125,7 +129,7 @@ export const shareFetch = api({
     };
   }, "read"));
 
-/** Version 2: leases can be extended. */
+/** Version 2 adds lock renewal. */
 export const shareAcknowledge = api({
   key: 79,
   versions: [1, 2],
@@ -149,88 +153,95 @@ export const shareAcknowledge = api({
   },
 }, (request, call) =>
   outcomeOf(async () => {
-    if (request.shareSessionEpoch === OPENS) {
-      throw new KafkaError("INVALID_SHARE_SESSION_EPOCH", "only ShareFetch opens a session");
+    if (request.shareSessionEpoch === INITIAL_EPOCH) {
+      throw new KafkaError(
+        "INVALID_SHARE_SESSION_EPOCH",
+        "ShareAcknowledge cannot open a share session: send ShareFetch first",
+      );
     }
     const session = call.shareSessions().mustFind(request, call.broker);
-    const answers = new Answers();
-    await acknowledgeAll(request, { answers, call, session });
+    const results = new PartitionResults();
+    await acknowledgeAll(request, { results, call, session });
     return {
       acquisitionLockTimeoutMs: settingsOf(session).leaseMs,
-      responses: answers.map(({ acknowledged }) => acknowledged),
+      responses: results.map(({ acknowledged }) => acknowledged),
       nodeEndpoints: [],
     };
   }, "read"));
 
-/** What is said about one partition. */
-interface Answer {
+/** The acknowledgement and fetch results of one partition. */
+interface PartitionResult {
   acknowledged: ErrorFields;
   fetched: ErrorFields;
-  readonly taken: Taken[];
+  readonly acquired: Taken[];
 }
 
-/** The partitions of a response. */
-class Answers {
-  readonly #byTopic: Map<string, Map<number, Answer>> = new Map();
+/** Collects the per-partition results of one response, by topic id. */
+class PartitionResults {
+  readonly #byTopic: Map<string, Map<number, PartitionResult>> = new Map();
 
-  of(topicId: string, index: number): Answer {
-    const ofTopic = this.#byTopic.get(topicId) ?? new Map<number, Answer>();
-    const answer = ofTopic.get(index) ?? { acknowledged: NO_ERROR, fetched: NO_ERROR, taken: [] };
-    this.#byTopic.set(topicId, ofTopic.set(index, answer));
-    return answer;
+  of(topicId: string, index: number): PartitionResult {
+    const ofTopic = this.#byTopic.get(topicId) ?? new Map<number, PartitionResult>();
+    const result = ofTopic.get(index) ??
+      { acknowledged: NO_ERROR, fetched: NO_ERROR, acquired: [] };
+    this.#byTopic.set(topicId, ofTopic.set(index, result));
+    return result;
   }
 
-  map<T extends object>(fieldsOf: (answer: Answer) => T) {
-    return Array.from(this.#byTopic, ([topicId, answers]) => ({
+  map<T extends object>(fieldsOf: (result: PartitionResult) => T) {
+    return Array.from(this.#byTopic, ([topicId, results]) => ({
       topicId,
-      partitions: Array.from(answers, ([partitionIndex, answer]) => (
-        { partitionIndex, currentLeader: NO_LEADER, ...fieldsOf(answer) }
+      partitions: Array.from(results, ([partitionIndex, result]) => (
+        { partitionIndex, currentLeader: NO_LEADER, ...fieldsOf(result) }
       )),
     }));
   }
 }
 
 interface Context {
-  readonly answers: Answers;
+  readonly results: PartitionResults;
   readonly call: Call;
   readonly session: ShareSession;
 }
 
 function settingsOf({ broker, groupId: queue }: ShareSession) {
-  return broker.queues.settings({ queue, topic: "" }, OF_KAFKA);
+  return broker.queues.settings({ queue, topic: "" }, SHARE_GROUP);
 }
 
 function unknownTopic(topicId: string): KafkaError {
-  return new KafkaError("UNKNOWN_TOPIC_ID", `there is no topic with the id ${topicId}`);
+  return new KafkaError("UNKNOWN_TOPIC_ID", `unknown topic id ${topicId}`);
 }
 
-/** ⛔ Each partition of the request gets an answer. Otherwise clients take its acknowledgements for lost. */
+/** ⛔ The response must list every requested partition. Otherwise clients assume that its acknowledgements failed. */
 async function acknowledgeAll(
   request: { shareSessionEpoch: number; topics: readonly Decoded<typeof TOPIC>[] },
-  { answers, call: { broker, budgets }, session }: Context,
+  { results, call: { broker, budgets }, session }: Context,
 ): Promise<void> {
   const all = request.topics.flatMap(({ partitions, topicId }) =>
     partitions.map(({ acknowledgementBatches: batches, partitionIndex: partition }) => (
-      { topicId, partition, batches, answer: answers.of(topicId, partition) }
+      { topicId, partition, batches, result: results.of(topicId, partition) }
     ))
   ).filter(({ batches }) => batches.length > 0);
-  await askAll(all, budgets.turns, async ({ answer, batches, partition, topicId }) => {
-    answer.acknowledged = await outcomeOf(async () => {
+  await mapAll(all, budgets.turns, async ({ result, batches, partition, topicId }) => {
+    result.acknowledged = await outcomeOf(async () => {
       const topic = await broker.topicName(topicId);
       if (topic === null || partition < 0) throw unknownTopic(topicId);
-      const place = { queue: session.groupId, topic, partition };
-      const said = acknowledgementsOf(batches, session);
-      const [isDone] = await broker.queues.acknowledge(place, said, { isAllOrNothing: true })
+      const target = { queue: session.groupId, topic, partition };
+      const acknowledgements = acknowledgementsOf(batches, session);
+      const [isDone] = await broker.queues.acknowledge(target, acknowledgements, {
+        isAllOrNothing: true,
+      })
         .catch((error) => errorCodeOf(error) === "unknownQueue" ? [false] : Promise.reject(error));
       if (isDone) return;
-      const text = "the lease has ended, and the record is with another consumer, finished or dead";
+      const text =
+        "the acquisition lock expired; the record was redelivered, acknowledged or archived";
       throw new KafkaError("INVALID_RECORD_STATE", text);
     }, "read");
   });
-  if (request.shareSessionEpoch === CLOSES) await session.releaseAll({ isGraceful: true });
+  if (request.shareSessionEpoch === FINAL_EPOCH) await session.releaseAll({ isGraceful: true });
 }
 
-/** A batch has one type for all its offsets, or one for each. @throws {KafkaError} */
+/** Converts batches to offset ranges. A batch has one type for all offsets, or one per offset. @throws {KafkaError} */
 function acknowledgementsOf(
   batches: readonly Decoded<typeof BATCH>[],
   session: ShareSession,
@@ -238,10 +249,11 @@ function acknowledgementsOf(
   const all: (Omit<Acknowledgement, "end"> & { end: number })[] = [];
   for (const { acknowledgeTypes: types, firstOffset, lastOffset } of batches) {
     const length = lastOffset - firstOffset + 1;
-    const isRight = firstOffset >= (all.at(-1)?.end ?? 0) && length > 0 &&
+    const isValid = firstOffset >= (all.at(-1)?.end ?? 0) && length > 0 &&
       (types.length === 1 || types.length === length) && types.every((type) => type in ACTIONS);
-    if (!isRight) {
-      const text = `the acknowledgements from ${firstOffset} are out of order, or have wrong types`;
+    if (!isValid) {
+      const text =
+        `the acknowledgement batch at offset ${firstOffset} is out of order or has invalid types`;
       throw new KafkaError("INVALID_REQUEST", text);
     }
     for (let index = 0; index < types.length; index++) {
@@ -253,7 +265,10 @@ function acknowledgementsOf(
   }
   const isRenewing = all.some(({ action }) => action === "extend");
   if (isRenewing && !settingsOf(session).valueOf(GROUP_SETTINGS.mayRenew)) {
-    throw new KafkaError("INVALID_RECORD_STATE", `${GROUP_SETTINGS.mayRenew.name} is false`);
+    throw new KafkaError(
+      "INVALID_RECORD_STATE",
+      `lock renewal is disabled: ${GROUP_SETTINGS.mayRenew.name} is false`,
+    );
   }
   return all;
 }
@@ -262,15 +277,15 @@ async function take(
   { maxBytes, maxRecords, maxWaitMs }: { maxBytes: number; maxRecords: number; maxWaitMs: number },
   context: Context & { readonly acknowledged: Promise<void> },
 ): Promise<void> {
-  const { acknowledged, answers, call, session } = context;
+  const { acknowledged, results, call, session } = context;
   const known = await topicsOf(context);
   if (maxRecords <= 0 || maxBytes <= 0 || known.length === 0) return;
   const delayMs = call.delayMs(0);
-  if (delayMs > 0) return await pause(call, Math.min(delayMs, THROTTLED_WAIT_MS));
-  // If none is left, the take only waits. Otherwise the member would ask again at once.
+  if (delayMs > 0) return await delay(call, Math.min(delayMs, THROTTLED_WAIT_MS));
+  // If no topic remains, the take request still waits. Otherwise the member would poll in a tight loop.
   const topics = known.filter((topic) => mayTakeFrom(topic, context));
   const { responses } = call.budgets;
-  const left = new AbortController();
+  const disconnected = new AbortController();
   const taking = call.broker.queues.take({
     queue: session.groupId,
     topics,
@@ -283,61 +298,63 @@ async function take(
     worker: `${call.client.id} at ${call.client.host}`.slice(-100),
     bytesMax: () =>
       Math.min(maxBytes, responses.has(READ_BYTES_MAX) ? maxBytes : SMALL_RESPONSE_BYTES),
-    signals: [left.signal],
+    signals: [disconnected.signal],
     onBorrowed: call.onSent,
   });
-  // The response waits for both, and the member may hang up until then.
+  // The response waits for both operations, and the member may disconnect in the meantime.
   const done = Promise.allSettled([taking, acknowledged]).then(() => {});
-  await call.wait({ done, cancel: () => left.abort() });
+  await call.wait({ done, cancel: () => disconnected.abort() });
   try {
-    if (left.signal.aborted) {
+    if (disconnected.signal.aborted) {
       const taker = { queue: session.groupId, holder: session.memberId };
       return await call.broker.queues.giveBack(taker, await taking);
     }
-    for (const taken of await taking) {
-      const { bytes, lent, partition, topic } = taken;
+    for (const acquired of await taking) {
+      const { bytes, lent, partition, topic } = acquired;
       const length = bytes.length + (lent?.bytes.length ?? 0);
       session.recordHeld(topic, partition);
-      answers.of(topics.find((each) => each.topic === topic)!.topicId, partition).taken.push(taken);
+      results.of(topics.find((each) => each.topic === topic)!.topicId, partition).acquired.push(
+        acquired,
+      );
       if (responses.take(length)) call.onSent(() => responses.give(length));
     }
   } catch (error) {
-    // Another leader is about to begin, and this node will find it.
+    // A failover is in progress. A later fetch will reach the new leader.
     if (errorCodeOf(error) === "unavailable") return;
-    // A queue was just deleted. The next fetch says which one.
+    // A queue was just deleted. The next fetch reports the error for its partitions.
     if (errorCodeOf(error) === "unknownQueue") return;
     if (error instanceof ForbiddenError && error.resource === "group") throw error;
     const fetched = errorFields(error, "read");
     for (const { partitions, topicId } of topics) {
-      for (const index of partitions) answers.of(topicId, index).fetched = fetched;
+      for (const index of partitions) results.of(topicId, index).fetched = fetched;
     }
   }
 }
 
-/** If the queue is deleted, its partitions get an error that clients log and retry. Their other topics continue. */
+/** If the queue was deleted, its partitions get an error that clients log and retry. Other topics are unaffected. */
 function mayTakeFrom(
   { partitions, topic, topicId }: { topicId: string; topic: string; partitions: number[] },
-  { answers, call: { broker }, session }: Context,
+  { results, call: { broker }, session }: Context,
 ): boolean {
-  const refusal = broker.queues.rejectionOf({ queue: session.groupId, topic }, OF_KAFKA);
-  if (refusal === null) return true;
-  const fetched = errorFields(new KafkaError("UNKNOWN_TOPIC_OR_PARTITION", refusal));
-  // The text is long, so only the first partition has it.
+  const rejection = broker.queues.rejectionOf({ queue: session.groupId, topic }, SHARE_GROUP);
+  if (rejection === null) return true;
+  const fetched = errorFields(new KafkaError("UNKNOWN_TOPIC_OR_PARTITION", rejection));
+  // The error message is long, so only the first partition carries it.
   for (const [at, index] of partitions.entries()) {
-    answers.of(topicId, index).fetched = at === 0 ? fetched : { ...fetched, errorMessage: null };
+    results.of(topicId, index).fetched = at === 0 ? fetched : { ...fetched, errorMessage: null };
   }
   return false;
 }
 
-/** Waits for the time, or until the session ends. */
-function pause(call: Call, delayMs: number): Promise<void> {
+/** Waits for `delayMs`, or until the connection closes or the node shuts down. */
+function delay(call: Call, delayMs: number): Promise<void> {
   const { promise: done, resolve } = Promise.withResolvers<void>();
   const timer = call.clock.after(delayMs, resolve);
   return call.wait({ done, cancel: resolve }).finally(() => timer.cancel());
 }
 
-/** The partitions of the session that exist. The others get an error. */
-async function topicsOf({ answers, call: { broker }, session }: Context) {
+/** Returns the session's partitions that exist, and records an error for the others. */
+async function topicsOf({ results, call: { broker }, session }: Context) {
   const topics: { topicId: string; topic: string; partitions: number[] }[] = [];
   for (const [topicId, indexes] of session.partitions) {
     const topic = await broker.topicName(topicId);
@@ -347,17 +364,17 @@ async function topicsOf({ answers, call: { broker }, session }: Context) {
       const isKnown = topic !== null && index >= 0 &&
         broker.partitions.isKnown(partitionName(topic, index));
       if (isKnown) partitions.push(index);
-      else answers.of(topicId, index).fetched = unknown ??= errorFields(unknownTopic(topicId));
+      else results.of(topicId, index).fetched = unknown ??= errorFields(unknownTopic(topicId));
     }
     if (partitions.length > 0) topics.push({ topicId, topic: topic!, partitions });
   }
   return topics;
 }
 
-/** Clients expect batches and ranges in the order of their offsets, and each batch once. */
-function recordsOf(taken: readonly Taken[]) {
+/** Builds a partition's records. Clients expect batches and acquired ranges in offset order, without duplicates. */
+function recordsOf(acquired: readonly Taken[]) {
   const acquiredRecords: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = [];
-  for (const span of taken.flatMap(({ spans }) => spans).sort((a, b) => a.first - b.first)) {
+  for (const span of acquired.flatMap(({ spans }) => spans).sort((a, b) => a.first - b.first)) {
     const last = acquiredRecords.at(-1), lastOffset = span.end - 1;
     if (last?.lastOffset === span.first - 1 && last.deliveryCount === span.attempt) {
       last.lastOffset = lastOffset;
@@ -367,17 +384,17 @@ function recordsOf(taken: readonly Taken[]) {
         deliveryCount: span.attempt,
       });}
   }
-  const pieces = taken.flatMap((some) =>
-    (some.lent ? [some.lent, some] : [some]).flatMap((stored) =>
-      kafkaRecordsOf(stored, some.leaderEpoch).records
+  const slices = acquired.flatMap((each) =>
+    (each.lent ? [each.lent, each] : [each]).flatMap((stored) =>
+      kafkaRecordsOf(stored, each.leaderEpoch).records
     )
   );
-  const isInOrder = taken.every(({ firstOffset, lent }, index) =>
-    index === 0 || (lent?.firstOffset ?? firstOffset) >= taken[index - 1]!.spans.at(-1)!.end
+  const isInOrder = acquired.every(({ firstOffset, lent }, index) =>
+    index === 0 || (lent?.firstOffset ?? firstOffset) >= acquired[index - 1]!.spans.at(-1)!.end
   );
-  if (isInOrder) return { records: pieces, acquiredRecords };
+  if (isInOrder) return { records: slices, acquiredRecords };
   const batches = new Map(
-    pieces.flatMap((piece) => [...batchesIn(piece)])
+    slices.flatMap((slice) => [...batchesIn(slice)])
       .map((batch) => [decodeBatchHeader(batch).baseOffset, batch]),
   );
   const sorted = [...batches].sort(([a], [b]) => a - b).map(([, batch]) => batch);

@@ -1,5 +1,6 @@
 /**
- * Describe-, Alter- and DeleteShareGroupOffsets (KIP-932): how far the queues of a share group have come.
+ * DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932): manage the start offsets of
+ * a share group's queues.
  *
  * @module
  */
@@ -8,11 +9,11 @@ import type { Broker } from "../../../broker/mod.ts";
 import { UnavailableError, UnknownTopicError } from "../../../common/mod.ts";
 import {
   api,
-  askAll,
-  askDistinct,
   type Call,
   errorFields,
   KafkaError,
+  mapAll,
+  mapDistinct,
   NO_ERROR,
   outcomeOf,
 } from "./api.ts";
@@ -24,10 +25,10 @@ const RESULT = {
   errorMessage: { type: "string", nullable: 0, default: null },
 } as const;
 const THROTTLE = { throttleTimeMs: { type: "int32", default: 0 } } as const;
-/** For a partition in which the group has no queue. */
-const NOWHERE = { startOffset: -1, leaderEpoch: -1, lag: -1 };
+/** The result for a partition on which the group has no queue. */
+const NO_OFFSETS = { startOffset: -1, leaderEpoch: -1, lag: -1 };
 
-/** Version 1: the lag, which is what isn't finished. */
+/** Version 1 adds the lag: the number of unacknowledged messages. */
 export const describeShareGroupOffsets = api({
   key: 90,
   versions: [0, 1],
@@ -57,7 +58,7 @@ export const describeShareGroupOffsets = api({
     }],
   },
 }, async ({ groups }, call) => ({
-  groups: await askDistinct(
+  groups: await mapDistinct(
     groups,
     call.budgets.turns,
     ({ groupId }) => groupId,
@@ -68,21 +69,24 @@ export const describeShareGroupOffsets = api({
   ),
 }));
 
-type WantedTopic = { topicName: string; partitions: readonly number[] | null };
+type RequestedTopic = { topicName: string; partitions: readonly number[] | null };
 
 async function offsetsOf(
   { broker, budgets }: Call,
   queue: string,
-  wanted: readonly WantedTopic[] | null,
+  requested: readonly RequestedTopic[] | null,
 ) {
-  await broker.queues.explicitSettings(queue); // says if the right is missing: the list doesn't
+  await broker.queues.explicitSettings(queue); // throws if not authorized; `list` only filters
   const names = (await broker.queues.list({ queue })).map(({ topic }) => ({ queue, topic }));
   const reports = new Map((await broker.queues.reports(names)).map((each) => [each.topic, each]));
-  const topics: readonly WantedTopic[] = wanted ??
+  const topics: readonly RequestedTopic[] = requested ??
     names.map(({ topic }) => ({ topicName: topic, partitions: null }));
-  const nameOf = ({ topicName }: WantedTopic) => topicName;
-  const silent = errorFields(new UnavailableError("its leader doesn't answer"), "read");
-  return await askDistinct(topics, budgets.turns, nameOf, async ({ partitions, topicName }) => {
+  const nameOf = ({ topicName }: RequestedTopic) => topicName;
+  const unavailable = errorFields(
+    new UnavailableError("the partition leader is unavailable"),
+    "read",
+  );
+  return await mapDistinct(topics, budgets.turns, nameOf, async ({ partitions, topicName }) => {
     const topic = await mustFindTopic(broker, topicName).catch(() => null);
     const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
     const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];
@@ -94,19 +98,19 @@ async function offsetsOf(
         if (report === undefined || known === undefined) {
           return {
             partitionIndex,
-            ...NOWHERE,
-            ...known && reports.has(topicName) ? silent : NO_ERROR,
+            ...NO_OFFSETS,
+            ...known && reports.has(topicName) ? unavailable : NO_ERROR,
           };
         }
-        const { delayed, dying, start: startOffset, taken, waiting } = report;
-        const lag = waiting + taken + delayed + dying;
+        const { delayed, archiving, start: startOffset, acquired, waiting } = report;
+        const lag = waiting + acquired + delayed + archiving;
         return { partitionIndex, startOffset, leaderEpoch: known.leaderEpoch, lag, ...NO_ERROR };
       }),
     };
   });
 }
 
-/** Moves the queues of a group without members. Creates them if necessary. */
+/** Resets the start offsets of an empty share group. Creates its queues if necessary. */
 export const alterShareGroupOffsets = api({
   key: 91,
   versions: [0, 0],
@@ -130,17 +134,20 @@ export const alterShareGroupOffsets = api({
 }, ({ groupId: queue, topics }, { broker, budgets: { turns } }) =>
   outcomeOf(async () => {
     await mustBeEmpty(broker, queue);
-    const responses = await askAll(topics, turns, async ({ partitions, topicName: topic }) => {
+    const responses = await mapAll(topics, turns, async ({ partitions, topicName: topic }) => {
       const { topicId = NO_TOPIC_ID, ...created } = await outcomeOf(async () => {
         const { topicId } = await mustFindTopic(broker, topic);
         await broker.queues.create({ queue, topic }, { isShareGroup: true });
         return { topicId };
       }, "group");
-      const moved = await askAll(partitions, turns, async ({ partitionIndex, startOffset }) => ({
+      const moved = await mapAll(partitions, turns, async ({ partitionIndex, startOffset }) => ({
         partitionIndex,
         ...topicId === NO_TOPIC_ID ? created : await outcomeOf(async () => {
           if (partitionIndex < 0 || startOffset < 0) {
-            throw new KafkaError("INVALID_REQUEST", "partitions and offsets aren't negative");
+            throw new KafkaError(
+              "INVALID_REQUEST",
+              `invalid partition ${partitionIndex} or start offset ${startOffset}: must not be negative`,
+            );
           }
           await broker.queues.reset({ queue, topic, partition: partitionIndex }, startOffset);
         }, "group"),
@@ -150,7 +157,7 @@ export const alterShareGroupOffsets = api({
     return { responses };
   }, "group"));
 
-/** Deletes the queues of a group without members, on some topics. */
+/** Deletes an empty share group's queues on the given topics. */
 export const deleteShareGroupOffsets = api({
   key: 92,
   versions: [0, 0],
@@ -165,7 +172,7 @@ export const deleteShareGroupOffsets = api({
   outcomeOf(async () => {
     await mustBeEmpty(broker, queue);
     await mustFindShareGroup(broker, queue);
-    const responses = await askAll(topics, budgets.turns, async ({ topicName }) => ({
+    const responses = await mapAll(topics, budgets.turns, async ({ topicName }) => ({
       topicName,
       ...await outcomeOf(async () => {
         const { topicId } = await mustFindTopic(broker, topicName);

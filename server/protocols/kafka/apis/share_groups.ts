@@ -1,5 +1,5 @@
 /**
- * ShareGroupHeartbeat and ShareGroupDescribe (KIP-932): the members of share groups.
+ * ShareGroupHeartbeat and ShareGroupDescribe (KIP-932): share group membership.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
 const TEXT = { type: "string", nullable: 0, default: null } as const;
 
-/** A member joins, leaves, or says that it is there. The answer says where it should take messages. */
+/** Joins or leaves the group, or keeps the membership alive. The response carries the member's assignment. */
 export const shareGroupHeartbeat = api(
   {
     key: 76,
@@ -74,7 +74,7 @@ export const shareGroupHeartbeat = api(
     }, "group"),
 );
 
-/** Describes share groups. A queue that only HTTP clients use is one without members. */
+/** Describes share groups. A queue that only HTTP clients use appears as an empty share group. */
 export const shareGroupDescribe = api({
   key: 77,
   versions: [1, 1],
@@ -121,13 +121,13 @@ export const shareGroupDescribe = api({
     };
   }));
 
-/** @throws {GroupError} if the name has neither members of this kind nor a queue. */
+/** Describes a share group. @throws {GroupError} if no share group or queue has this id. */
 export async function mustFindShareGroup(broker: Broker, groupId: string): Promise<DescribedShare> {
   const group = await broker.describeGroup(groupId);
   if (group?.kind === "share") return group;
   const queues = await broker.queues.list({ queue: groupId });
   if (queues.length > 0) return { kind: "share", state: "empty", epoch: 0, members: [] };
-  throw new GroupError("unknownGroup", `there is no share group ${groupId}`);
+  throw new GroupError("unknownGroup", `share group ${groupId} not found`);
 }
 
 /** @throws {GroupError} if the share group has members. */

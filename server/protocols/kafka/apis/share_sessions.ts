@@ -1,6 +1,6 @@
 /**
- * Share sessions (KIP-932): which partitions a member takes messages from at this node. ⛔ A session ends with the connection
- * that has opened it, and what it holds is released then: its member may be dead.
+ * Share sessions (KIP-932): the partitions that a member fetches through this node. ⛔ A session is closed with the
+ * connection that opened it, and its acquired records are released, because the member may have crashed.
  *
  * @module
  */
@@ -10,45 +10,45 @@ import type { Metrics } from "../../../metrics/mod.ts";
 import { Shares } from "../../../quotas/mod.ts";
 import { KafkaError } from "./error_table.ts";
 
-/** Sessions of a node, as in Kafka, and of one connection. Clients have one on each. */
+/** Maximum number of sessions per node (Kafka's default) and per connection. Clients use one per connection. */
 export const SHARE_SESSIONS_MAX = 2000;
 const CONNECTION_SESSIONS_MAX = 4;
-/** Partitions in all sessions of a node. Clients name them, so they needn't exist. A topic takes as much memory as 20. */
+/** Maximum number of partitions in a node's sessions, including nonexistent ones. A topic counts as 20 partitions. */
 const PARTITIONS_MAX = 2_000_000;
 const TOPIC_PARTITIONS = 20;
-/** Memory of a partition in a session, in bytes. */
+/** Memory used by one partition in a session, in bytes. */
 const PARTITION_BYTES = 24;
-/** A session with more than this gets room only while half of the node's is free. So a few can't take all. */
+/** Larger sessions may grow only while the node is under half its limit, so that a few sessions cannot exhaust it. */
 const SMALL_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
-/** Kafka's clients make ids of at most 36 characters. */
+/** Maximum length of a member id. Kafka clients generate at most 36 characters. */
 const MEMBER_CHARS_MAX = 255;
 const EPOCH_MAX = 0x7fff_ffff;
 
-/** The epochs of the first request of a session, and of its last one. */
-export const OPENS = 0, CLOSES = -1;
+/** The session epochs that open and close a session. */
+export const INITIAL_EPOCH = 0, FINAL_EPOCH = -1;
 
-/** What names a session in a request. */
+/** The request fields that identify a session. */
 export interface SessionRequest {
   readonly groupId: string | null;
   readonly memberId: string | null;
   readonly shareSessionEpoch: number;
 }
 
-/** One member at this node. */
+/** The state of one share group member on this node. */
 export class ShareSession {
-  /** What the next request must name. */
+  /** The epoch that the next request must carry. */
   epoch = 1;
-  /** By topic id. */
+  /** The subscribed partitions, by topic id. */
   readonly partitions: Map<string, Set<number>> = new Map();
-  /** By topic name: the partitions in which it may hold messages. */
+  /** The partitions in which the session may hold acquired records, by topic name. */
   readonly #held: Map<string, Set<number>> = new Map();
 
   #id: string | null = null;
 
-  /** @param broker That of its last request. */
+  /** @param broker The broker that served the session's last request. */
   constructor(readonly groupId: string, readonly memberId: string, public broker: Broker) {}
 
-  /** ⛔ Its leases have this. The member may have others through another node, which outlive this session. */
+  /** Identifies this session's leases. ⛔ Leases that the member acquired through another node outlive this session. */
   get id(): string {
     return this.#id ??= this.broker.queues.newLeaseHolder();
   }
@@ -59,12 +59,12 @@ export class ShareSession {
     for (const index of indexes) known.add(index);
   }
 
-  /** Its memory, in partitions. */
+  /** Memory usage, in units of one partition. */
   get size(): number {
     return this.partitions.values().reduce((sum, { size }) => sum + size + TOPIC_PARTITIONS, 0);
   }
 
-  forget(topicId: string, indexes: readonly number[]): void {
+  remove(topicId: string, indexes: readonly number[]): void {
     const known = this.partitions.get(topicId);
     for (const index of indexes) known?.delete(index);
     if (known?.size === 0) this.partitions.delete(topicId);
@@ -74,7 +74,7 @@ export class ShareSession {
     this.#held.set(topic, (this.#held.get(topic) ?? new Set<number>()).add(index));
   }
 
-  /** Never rejects: what isn't released now is when its lease ends. `isGraceful`: the member has closed it. */
+  /** Releases all acquired records. Never throws: on failure, the leases expire. `isGraceful`: no crash is suspected. */
   async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
     await Promise.allSettled(
@@ -87,13 +87,13 @@ export class ShareSession {
   }
 }
 
-/** The sessions of a node, by group and member. */
+/** All share sessions of a node, by user, group and member. */
 export type NodeShareSessions = Map<
   string,
   { session: ShareSession; owner: ShareSessions; user: string }
 >;
 
-/** The sessions that one connection has opened. */
+/** Owns the share sessions that one connection opened. */
 export class ShareSessions {
   readonly #all: NodeShareSessions;
   readonly #own: Set<string> = new Set();
@@ -102,7 +102,7 @@ export class ShareSessions {
     this.#all = all;
   }
 
-  /** Memory of the sessions, in bytes. It counts toward the share `connections`. */
+  /** Memory used by the sessions, in bytes. It counts toward the memory share `connections`. */
   get sizeBytes(): number {
     let partitions = 0;
     for (const key of this.#own) partitions += this.#all.get(key)!.session.size;
@@ -110,7 +110,7 @@ export class ShareSessions {
   }
 
   /**
-   * Returns the request's session, and moves it to the next epoch. One that closes is no longer known afterwards.
+   * Returns the request's session and increments its epoch. The closing epoch removes the session instead.
    *
    * @throws {KafkaError | ForbiddenError}
    */
@@ -119,42 +119,45 @@ export class ShareSessions {
     broker: Broker,
   ): ShareSession {
     if (!groupId || !memberId || memberId.length > MEMBER_CHARS_MAX) {
-      throw new KafkaError("INVALID_REQUEST", "the request must name its group and its member");
+      throw new KafkaError("INVALID_REQUEST", "the group id or member id is missing or invalid");
     }
-    // ⛔ Nobody may take over another user's session: at its end that user's messages would lose an attempt.
+    // ⛔ Sessions are keyed by user. Otherwise a client could close another user's session and use up delivery attempts.
     const user = broker.queues.workerOf(groupId);
     const key = JSON.stringify([user, groupId, memberId]);
     const known = this.#all.get(key);
-    if (epoch === OPENS) {
+    if (epoch === INITIAL_EPOCH) {
       return this.#open(
         { key, user },
         known?.session ?? new ShareSession(groupId, memberId, broker),
       );
     }
     if (known === undefined) {
-      throw new KafkaError("SHARE_SESSION_NOT_FOUND", `${memberId} has no session at this node`);
+      throw new KafkaError(
+        "SHARE_SESSION_NOT_FOUND",
+        `no share session found for member ${memberId}`,
+      );
     }
     const { session } = known;
-    if (epoch === CLOSES) this.#remove(key);
+    if (epoch === FINAL_EPOCH) this.#remove(key);
     else if (epoch === session.epoch) session.epoch = epoch % EPOCH_MAX + 1;
     else {throw new KafkaError(
         "INVALID_SHARE_SESSION_EPOCH",
-        `it is ${session.epoch}, not ${epoch}`,
+        `invalid share session epoch ${epoch}: expected ${session.epoch}`,
       );}
     session.broker = broker;
     return session;
   }
 
-  /** Call it when the session has grown. @throws {KafkaError} Then the member must open it again. */
+  /** Checks the partition limit after a session has grown. @throws {KafkaError} The member must reopen the session. */
   mustHaveCapacityFor(session: ShareSession): void {
     if (session.size <= SMALL_PARTITIONS) return;
     const all = this.#all.values().reduce((sum, known) => sum + known.session.size, 0);
     if (all <= PARTITIONS_MAX / 2) return;
     session.partitions.clear();
-    session.epoch = OPENS;
+    session.epoch = INITIAL_EPOCH;
     throw new KafkaError(
       "SHARE_SESSION_LIMIT_REACHED",
-      "this node's sessions have too many partitions",
+      "the node has reached its limit of partitions in share sessions",
     );
   }
 
@@ -162,13 +165,15 @@ export class ShareSessions {
     this.#remove(key);
     if (this.#all.size >= SHARE_SESSIONS_MAX || this.#own.size >= CONNECTION_SESSIONS_MAX) {
       const text =
-        `a node has at most ${SHARE_SESSIONS_MAX} sessions, and a connection ${CONNECTION_SESSIONS_MAX}`;
+        `share session limit reached: ${SHARE_SESSIONS_MAX} per node, ${CONNECTION_SESSIONS_MAX} per connection`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
     const shares = new Shares(SHARE_SESSIONS_MAX);
     for (const known of this.#all.values()) shares.add(known.user, 1);
     if (user !== "" && shares.capacityFor(user) <= 0) {
-      const text = `${user} has ${shares.usedBy(user)} sessions at this node, which is its share`;
+      const text = `user ${user} has reached its fair share of ${
+        shares.usedBy(user)
+      } share sessions on this node`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
     session.epoch = 1;
@@ -184,7 +189,7 @@ export class ShareSessions {
     this.#all.delete(key);
   }
 
-  /** The connection has ended. `isGraceful`: the node has closed it, so no job has crashed its member. */
+  /** Closes all sessions on disconnect. `isGraceful`: the node closed the connection, so the member didn't crash. */
   close({ isGraceful = false } = {}): void {
     for (const key of [...this.#own]) {
       this.#all.get(key)!.session.releaseAll({ isGraceful });
@@ -198,7 +203,7 @@ export function shareSessionMetrics(sessions: NodeShareSessions): Metrics {
   return [{
     limit: "share_sessions",
     what: "share sessions",
-    advice: "At the limit it refuses new share consumers. Use fewer of them, or add nodes",
+    advice: "At the limit, the node rejects new share consumers. Run fewer consumers, or add nodes",
     max: SHARE_SESSIONS_MAX,
     use: () => ({ used: sessions.size }),
   }];

@@ -2,19 +2,19 @@ import assert from "node:assert/strict";
 import { fake } from "../../../../tests/helpers/fake.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import {
+  INITIAL_EPOCH,
   type NodeShareSessions,
-  OPENS,
   SHARE_SESSIONS_MAX,
   ShareSessions,
 } from "./share_sessions.ts";
 
-/** Opens sessions until one is refused. Returns how many there are, and the error. */
+/** Opens sessions until one is rejected. Returns the number of open sessions and the error. */
 function openAll(user: string, connection: () => ShareSessions): [number, string] {
   const broker = fake<Broker>({ queues: { workerOf: () => user } });
   for (let count = 0;; count++) {
     try {
       connection().mustFind(
-        { groupId: "g", memberId: `${count}`, shareSessionEpoch: OPENS },
+        { groupId: "g", memberId: `${count}`, shareSessionEpoch: INITIAL_EPOCH },
         broker,
       );
     } catch (error) {
@@ -23,14 +23,14 @@ function openAll(user: string, connection: () => ShareSessions): [number, string
   }
 }
 
-Deno.test("ShareSessions has a bound for a connection and a node, and a share for each user", () => {
+Deno.test("ShareSessions enforces limits per connection and per node, and a fair share per user", () => {
   const one = new ShareSessions(new Map());
   assert.equal(openAll("", () => one)[0], 4);
   const all: NodeShareSessions = new Map();
   const connect = () => new ShareSessions(all);
-  const [first, refusal] = openAll("greedy", connect);
+  const [first, rejection] = openAll("greedy", connect);
   assert.deepEqual([first, openAll("next", connect)[0]], [1333, 444]);
-  assert.match(refusal, /greedy has 1333 sessions at this node, which is its share/);
-  assert.match(openAll("", connect)[1], /a node has at most 2000 sessions/);
+  assert.match(rejection, /greedy has reached its fair share of 1333 share sessions/);
+  assert.match(openAll("", connect)[1], /limit reached: 2000 per node/);
   assert.equal(all.size, SHARE_SESSIONS_MAX);
 });

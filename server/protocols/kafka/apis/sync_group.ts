@@ -1,12 +1,12 @@
 /**
- * SyncGroup: a member asks for its partitions. Answered when the leader has assigned them to all members.
+ * SyncGroup: returns a member's assignment. The response waits until the group leader has sent all assignments.
  *
  * @module
  */
 
 import { api, outcomeOf } from "./api.ts";
 
-/** Version 1: throttle time. 3: static members. 5: the protocol, which must be that of the group. */
+/** Version 1 adds the throttle time, 3 static membership, and 5 the protocol, which must match the group's. */
 export const syncGroup = api({
   key: 14,
   versions: [0, 5],

@@ -18,7 +18,7 @@ function nameOf({ errorCode }: { errorCode: number }): string | undefined {
   return Object.entries(ERROR_CODES).find(([, code]) => code === errorCode)?.[0];
 }
 
-/** Calls `use` with a connection to a node that has the topic `t`, and with a producer that has started. */
+/** Calls `use` with a connection to a node that has the topic `t`, and with an initialized producer. */
 async function withProducer(
   use: (kafka: KafkaConnection, producer: Producer, broker: Broker) => Promise<void>,
 ): Promise<void> {
@@ -61,7 +61,7 @@ async function commitOffset(kafka: KafkaConnection, version: number, request: ob
   return nameOf(response.topics[0]!.partitions[0]!);
 }
 
-Deno.test("ApiVersions announces the new protocol of transactions, with the versions that it needs", () =>
+Deno.test("ApiVersions advertises the KIP-890 transaction protocol and the API versions that it needs", () =>
   withProducer(async (kafka) => {
     const { apiKeys, ...features } = await kafka.ask("ApiVersions", 3, {});
     assert.equal(features.finalizedFeaturesEpoch, 0);
@@ -75,7 +75,7 @@ Deno.test("ApiVersions announces the new protocol of transactions, with the vers
     }
   }));
 
-Deno.test("A producer that was fenced gets the code that its version knows", () =>
+Deno.test("A fenced producer gets the error code that its request version supports", () =>
   withProducer(async (kafka, producer) => {
     await kafka.ask("InitProducerId", 5, START);
     for (const [later, name] of ["INVALID_PRODUCER_EPOCH", "PRODUCER_FENCED"].entries()) {
@@ -89,7 +89,7 @@ Deno.test("A producer that was fenced gets the code that its version knows", () 
     }
   }));
 
-Deno.test("InitProducerId refuses what no producer can have, and takes 0 for no producer", () =>
+Deno.test("InitProducerId rejects invalid requests and treats producer id 0 as absent", () =>
   withProducer(async (kafka) => {
     const start = async (changes: object) =>
       nameOf(await kafka.ask("InitProducerId", 5, { ...START, ...changes }));
@@ -120,13 +120,13 @@ Deno.test("AddPartitionsToTxn adds all partitions or none", () =>
     assert.deepEqual(await described(), ["Empty", []]);
     assert.deepEqual(await addPartitions(kafka, { producer, topics: ["t"] }), ["NONE"]);
     assert.deepEqual(await described(), ["Ongoing", [{ topic: "t", partitions: [0] }]]);
-    // Its end doesn't wait for a topic that is gone.
+    // Ending the transaction doesn't wait for a deleted topic.
     await kafka.ask("DeleteTopics", 5, { topicNames: ["t"] });
     assert.equal(nameOf(await kafka.ask("EndTxn", 4, { ...producer, committed: true })), "NONE");
     assert.equal(nameOf(await kafka.ask("InitProducerId", 5, START)), "NONE");
   }));
 
-Deno.test("OffsetFetch says that an offset is pending only to who asks for stable ones", () =>
+Deno.test("OffsetFetch reports a pending transactional offset only if requireStable is set", () =>
   withProducer(async (kafka, producer) => {
     const position = async (requireStable: boolean) => {
       const topics = [{ name: "t", partitionIndexes: [0] }];
@@ -134,7 +134,7 @@ Deno.test("OffsetFetch says that an offset is pending only to who asks for stabl
       const partition = found.topics[0]!.partitions[0]!;
       return [nameOf(partition), partition.committedOffset];
     };
-    // The old protocol must begin its transaction first.
+    // The old protocol must start the transaction explicitly.
     assert.equal(await commitOffset(kafka, 3, producer), "INVALID_TXN_STATE");
     assert.equal(await commitOffset(kafka, 4, producer), "TRANSACTION_ABORTABLE");
     assert.equal(await commitOffset(kafka, 5, producer), "NONE");
@@ -145,7 +145,7 @@ Deno.test("OffsetFetch says that an offset is pending only to who asks for stabl
     assert.deepEqual(await position(true), ["NONE", 5]);
   }));
 
-Deno.test("OffsetFetch returns no old offset if a commit comes while it looks", () =>
+Deno.test("OffsetFetch returns no stale offset if a transaction commits concurrently", () =>
   withProducer(async (kafka, producer, broker) => {
     const calls = (broker as ClusterBroker).transactionCalls;
     assert.equal(await commitOffset(kafka, 5, producer), "NONE");
@@ -160,7 +160,7 @@ Deno.test("OffsetFetch returns no old offset if a commit comes while it looks", 
     assert.equal(found.topics[0]!.partitions[0]!.committedOffset, 5);
   }));
 
-Deno.test("TxnOffsetCommit tells a member of KIP-848 with another epoch a code that producers know", () =>
+Deno.test("TxnOffsetCommit maps a stale KIP-848 member epoch to a code that producers handle", () =>
   withProducer(async (kafka, producer) => {
     const join = { groupId: "g", memberId: "m", rebalanceTimeoutMs: 1000, topicPartitions: [] };
     const { memberEpoch } = await kafka.ask("ConsumerGroupHeartbeat", 1, {
@@ -171,6 +171,6 @@ Deno.test("TxnOffsetCommit tells a member of KIP-848 with another epoch a code t
       commitOffset(kafka, 5, { ...producer, memberId: "m", generationIdOrMemberEpoch });
     assert.equal(await commit(memberEpoch + 1), "ILLEGAL_GENERATION");
     assert.equal(await commit(memberEpoch), "NONE");
-    // Older producers don't say who has consumed.
+    // Older producers send no consumer group metadata.
     assert.equal(await commitOffset(kafka, 2, producer), "NONE");
   }));

@@ -1,5 +1,5 @@
 /**
- * TxnOffsetCommit: a producer adds a consumer's places to its transaction. They count when that is committed.
+ * TxnOffsetCommit: a producer adds consumer offsets to its transaction. They take effect when the transaction commits.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import { api, codeOf, ERROR_CODES } from "./api.ts";
 import { commitAll, offsetsOf, withCodes } from "./offset_commit.ts";
 
 /**
- * Version 2: the message's leader epoch. 3: who has consumed it (KIP-447). 4: TRANSACTION_ABORTABLE. 5: the new protocol,
- * without AddOffsetsToTxn.
+ * Version 2 adds the leader epoch, 3 the consumer's group metadata (KIP-447), and 4 TRANSACTION_ABORTABLE. Version 5
+ * belongs to the KIP-890 transaction protocol, which needs no AddOffsetsToTxn.
  */
 export const txnOffsetCommit = api({
   key: 28,
@@ -43,17 +43,24 @@ export const txnOffsetCommit = api({
   const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
   const { producerEpoch: epoch, producerId, transactionalId } = request;
   const named = { generation, memberId, instanceId: request.groupInstanceId };
-  const asked = { groupId, member: isNonMember(named) ? null : named, isOldProtocol: version < 5 };
+  const requested = {
+    groupId,
+    member: isNonMember(named) ? null : named,
+    isOldProtocol: version < 5,
+  };
   const errors = await commitAll(
     offsetsOf(topics),
     turns,
     (offsets) =>
-      broker.transactions.addOffsets({ transactionalId, producerId, epoch }, { ...asked, offsets }),
+      broker.transactions.addOffsets({ transactionalId, producerId, epoch }, {
+        ...requested,
+        offsets,
+      }),
   );
   return {
     topics: withCodes(topics, errors, (error) => {
       const code = codeOf(error, "group");
-      // Producers don't know the first code, and would end. After the other ones they abort, and go on.
+      // Producers treat STALE_MEMBER_EPOCH as fatal. With the codes below, they abort the transaction and continue.
       if (code === ERROR_CODES.STALE_MEMBER_EPOCH) return ERROR_CODES.ILLEGAL_GENERATION;
       const isAbortable = code === ERROR_CODES.INVALID_TXN_STATE && version >= 4;
       return isAbortable ? ERROR_CODES.TRANSACTION_ABORTABLE : code;

@@ -1,14 +1,14 @@
 /**
- * WriteTxnMarkers: an administrator aborts a transaction that hangs in a partition, with `kafka-transactions abort`. In Kafka
- * coordinators send it, too. Here they don't, so nothing is committed this way.
+ * WriteTxnMarkers: lets an operator abort a hanging transaction with `kafka-transactions abort`. Kafka's coordinators
+ * also use this API, but Walrus's don't, so commit markers are rejected.
  *
  * @module
  */
 
-import { api, askPartitions, KafkaError, outcomeOf } from "./api.ts";
+import { api, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
-/** Version 2 only tells Kafka's brokers which protocol the producer speaks. */
+/** Version 2 is not supported. It only adds the transaction version, which is for inter-broker use. */
 export const writeTxnMarkers = api({
   key: 27,
   versions: [1, 1],
@@ -32,19 +32,21 @@ export const writeTxnMarkers = api({
   const markers = [];
   for (const { producerEpoch: epoch, producerId, topics, transactionResult } of request.markers) {
     const abort = (topic: string, index: number) => {
-      if (transactionResult) throw new KafkaError("INVALID_REQUEST", "only a producer commits");
+      if (transactionResult) {
+        throw new KafkaError("INVALID_REQUEST", "WriteTxnMarkers supports only abort markers");
+      }
       return call.broker.transactionCalls.abortHanging(partitionOf(topic, index), {
         producerId,
         epoch,
       });
     };
-    const asked = topics.map(({ name, partitionIndexes }) => ({
+    const requested = topics.map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes,
     }));
     markers.push({
       producerId,
-      topics: await askPartitions(asked, call, async ({ name }, partitionIndex) => (
+      topics: await mapPartitions(requested, call, async ({ name }, partitionIndex) => (
         { partitionIndex, ...await outcomeOf(() => abort(name, partitionIndex), "read") }
       )),
     });

@@ -1,5 +1,5 @@
 /**
- * Kafka's error codes, by the names that its documentation uses. Those are missing that no API here can answer.
+ * Kafka's error codes, named as in its protocol guide. Codes that Walrus never returns are omitted.
  *
  * @module
  */

@@ -1,17 +1,17 @@
 /**
- * The one encoder and the one decoder of all messages, driven by the tables (schema.ts). What a version changes:
+ * The schema-driven encoder and decoder for all Kafka messages (see schema.ts). The encoding depends on the version:
  *
- * | type           | before the flexible versions | flexible                       |
- * | -------------- | ---------------------------- | ------------------------------ |
- * | string         | int16 length, UTF-8          | unsigned length + 1, UTF-8     |
- * | bytes, records | int32 length, the bytes      | unsigned length + 1, the bytes |
- * | array          | int32 count, the elements    | unsigned count + 1, elements   |
- * | null of these  | length or count -1           | 0                              |
- * | struct         | its fields                   | its fields, tagged fields      |
- * | nullable field | int8 1 and a struct, or -1   | the same                       |
+ * | type            | non-flexible versions         | flexible versions              |
+ * | --------------- | ----------------------------- | ------------------------------ |
+ * | string          | int16 length, UTF-8           | unsigned length + 1, UTF-8     |
+ * | bytes, records  | int32 length, bytes           | unsigned length + 1, bytes     |
+ * | array           | int32 count, elements         | unsigned count + 1, elements   |
+ * | null of these   | length or count -1            | 0                              |
+ * | struct          | fields                        | fields, tagged fields          |
+ * | nullable struct | int8 1 and the struct, or -1  | the same                       |
  *
- * Tagged fields: an unsigned count; then for each an unsigned tag, an unsigned length, and the field. They are for what not
- * everybody needs to know. Nothing here does: those that arrive are skipped, and none is written.
+ * Tagged fields (KIP-482) are an unsigned count, then an unsigned tag, an unsigned length and a value for each field.
+ * The decoder skips unknown tags. The encoder writes only the tagged fields that have a value.
  *
  * @module
  */
@@ -21,22 +21,22 @@ import type { Decoded, Encodable, Fields, FieldType, Scalar } from "./schema.ts"
 import { type WireReader, WireWriter } from "./wire.ts";
 
 /**
- * Array elements in one message, all arrays together. The memory for an element is many times its bytes, so the size of
- * the message is no bound. A cluster has fewer partitions than this.
+ * Maximum number of array elements in one message, across all arrays. A decoded element is many times larger than its
+ * encoding, so the message size alone doesn't bound memory. The limit exceeds the number of partitions in a cluster.
  */
 export const ELEMENTS_MAX = 100_000;
-/** As in Kafka, also where the length could be larger. */
+/** Maximum string length, in bytes. As in Kafka, it also applies to compact strings. */
 export const STRING_BYTES_MAX = 0x7fff;
 
-/** Elements that are read or written in one step. Each takes about a microsecond. */
+/** Number of elements that are encoded or decoded between yields. Each takes about a microsecond. */
 export const ELEMENTS_PER_STEP = 2000;
-/** A step may end between the elements of arrays down to this depth: topics, and their partitions. */
+/** Maximum array nesting depth at which the codec yields. This covers topics and their partitions. */
 const STEPPED_DEPTH = 2;
-/** For texts up to this length, a loop is quicker than the encoder. */
+/** Maximum string length for which a loop is faster than `TextEncoder`. */
 const SHORT_TEXT_MAX = 50;
 const ZERO_UUID = "00000000-0000-0000-0000-000000000000";
 const NO_BYTES: Readonly<Uint8Array> = new Uint8Array(0);
-/** What fields hold if the table names no default. Left out: 0. */
+/** Default values for fields whose schema specifies none. Types that aren't listed default to 0. */
 const EMPTY: { readonly [Type in Scalar]?: unknown } = {
   bool: false,
   id64: 0n,
@@ -47,42 +47,42 @@ const EMPTY: { readonly [Type in Scalar]?: unknown } = {
 };
 const ENCODER = new TextEncoder();
 
-/** Work that yields where others may have their turn. */
+/** A computation that yields wherever it can be suspended to let other work run. */
 export type Steps<T> = Generator<void, T, void>;
 
-/** Does all steps at once. */
-export function atOnce<T>(steps: Steps<T>): T {
+/** Runs all steps synchronously and returns the result. */
+export function runSync<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
   }
 }
 
-/** What decides the layout of a message besides its table. */
+/** The API version, which determines a message's encoding together with its schema. */
 export interface MessageVersion {
   readonly version: number;
   readonly isFlexible: boolean;
 }
 
-/** A table in the form that is quick to walk through. */
+/** A schema, normalized for fast traversal. */
 export type Layout = readonly FieldLayout[];
 
-/** One field of it. */
+/** One field of a {@link Layout}. */
 export interface FieldLayout {
   readonly name: string;
   readonly type: TypeLayout;
   readonly since: number;
   readonly until: number;
   readonly nullableSince: number;
-  /** −1: it is no tagged field. */
+  /** The tag, or -1 if the field is not tagged. */
   readonly tag: number;
-  /** The value where the field is missing. */
+  /** The value to use if the field is absent. */
   readonly missing: unknown;
 }
 
 type TypeLayout = Scalar | { readonly element: TypeLayout } | { readonly struct: Layout };
 
-/** Prepares a table for {@link decodeFieldsInSteps} and {@link encodeFieldsInSteps}. */
+/** Normalizes a schema for {@link decodeFieldsInSteps} and {@link encodeFieldsInSteps}. */
 export function layoutOf(fields: Fields): Layout {
   return Object.entries(fields).map(([name, field]): FieldLayout => {
     const options = typeof field === "object" && "type" in field ? field : { type: field };
@@ -109,7 +109,7 @@ function isArrayType(type: FieldType): type is readonly [FieldType] {
   return Array.isArray(type);
 }
 
-/** What a field of this type holds if the table names no default. */
+/** Returns the value of an absent field whose schema specifies no default. */
 function emptyValue(type: TypeLayout): unknown {
   if (typeof type === "object") {
     if ("element" in type) return [];
@@ -119,8 +119,8 @@ function emptyValue(type: TypeLayout): unknown {
 }
 
 /**
- * Reads one message. Its `bytes` and `records` are views of the reader's bytes. Fields that the version lacks have
- * their default.
+ * Decodes one message. `bytes` and `records` fields are views of the reader's buffer. Fields that are absent in this
+ * version get their default values.
  *
  * @throws {MalformedError}
  */
@@ -145,7 +145,7 @@ class FieldsDecoder {
     this.#isFlexible = isFlexible;
   }
 
-  /** Like {@link struct}. */
+  /** Like {@link struct}, but yields between array elements. */
   *steps(layout: Layout, depth: number): Steps<Record<string, unknown>> {
     const values: Record<string, unknown> = {};
     for (const field of layout) {
@@ -171,8 +171,8 @@ class FieldsDecoder {
   struct(layout: Layout): Record<string, unknown> {
     const values: Record<string, unknown> = {};
     for (const field of layout) {
-      const isHere = field.tag < 0 && isInVersion(field, this.#version);
-      values[field.name] = isHere ? this.#field(field) : field.missing;
+      const isPresent = field.tag < 0 && isInVersion(field, this.#version);
+      values[field.name] = isPresent ? this.#field(field) : field.missing;
     }
     if (this.#isFlexible) this.#taggedFields(layout, values);
     return values;
@@ -197,7 +197,7 @@ class FieldsDecoder {
 
   #null({ name, nullableSince }: FieldLayout): null {
     if (this.#version >= nullableSince) return null;
-    throw new MalformedError(`The field ${name} before byte ${this.#reader.at} is null.`);
+    throw new MalformedError(`Non-nullable field ${name} is null before byte ${this.#reader.at}.`);
   }
 
   #value(type: TypeLayout): unknown {
@@ -209,7 +209,9 @@ class FieldsDecoder {
       case "string": {
         const length = this.#length(true);
         if (length > STRING_BYTES_MAX) {
-          throw new MalformedError(`A string of ${length} bytes: ${STRING_BYTES_MAX} are allowed.`);
+          throw new MalformedError(
+            `String of ${length} bytes exceeds the limit of ${STRING_BYTES_MAX}.`,
+          );
         }
         return length < 0 ? null : reader.text(length);
       }
@@ -223,7 +225,7 @@ class FieldsDecoder {
     }
   }
 
-  /** Allocates as elements come, never by the count. */
+  /** Grows the array as elements are decoded, because the count is untrusted. */
   #array(element: TypeLayout): unknown[] | null {
     const count = this.#count();
     if (count < 0) return null;
@@ -232,33 +234,33 @@ class FieldsDecoder {
     return values;
   }
 
-  /** Of an array; -1 for null. */
+  /** Reads an array's element count, or -1 for null. */
   #count(): number {
     const count = this.#length(false);
     this.#elements += Math.max(0, count);
     if (this.#elements <= ELEMENTS_MAX) return count;
-    throw new MalformedError(`More than ${ELEMENTS_MAX} array elements in one message.`);
+    throw new MalformedError(`Message exceeds the limit of ${ELEMENTS_MAX} array elements.`);
   }
 
   #element(type: TypeLayout): unknown {
     const value = this.#value(type);
     if (value !== null) return value;
-    throw new MalformedError(`An array element before byte ${this.#reader.at} is null.`);
+    throw new MalformedError(`Null array element before byte ${this.#reader.at}.`);
   }
 
-  /** A length or a count; -1 for null. */
+  /** Reads a length or a count, or -1 for null. */
   #length(isShort: boolean): number {
     const reader = this.#reader;
     if (this.#isFlexible) return reader.unsigned() - 1;
     const length = isShort ? reader.int16() : reader.int32();
-    if (length < -1) throw new MalformedError(`The length before byte ${reader.at} is ${length}.`);
+    if (length < -1) throw new MalformedError(`Invalid length ${length} before byte ${reader.at}.`);
     return length;
   }
 }
 
 /**
- * Writes one message. Fields that the version lacks are left out. Where a version has no null, an empty value takes its
- * place, and a text that is too long is cut: an answer must not fail because its client is old or sent a long name.
+ * Encodes one message, omitting fields that are absent in this version. A null in a non-nullable field becomes an empty
+ * value, and an oversized string is truncated. A response must not fail because the client is old or sent a long name.
  */
 export function encodeFieldsInSteps<F extends Fields>(
   layout: Layout,
@@ -281,7 +283,7 @@ class FieldsEncoder {
     this.#version = version;
   }
 
-  /** Like {@link struct}. */
+  /** Like {@link struct}, but yields between array elements. */
   *steps(layout: Layout, values: Values, depth: number): Steps<void> {
     for (const field of layout) {
       if (field.tag >= 0 || !isInVersion(field, this.#version.version)) continue;
@@ -311,7 +313,7 @@ class FieldsEncoder {
     if (this.#version.isFlexible) this.#taggedFields(layout, values);
   }
 
-  /** Writes those that have a value. */
+  /** Writes the tagged fields that have a value. */
   #taggedFields(layout: Layout, values: Values): void {
     if ((layout.at(-1)?.tag ?? -1) < 0) return this.#writer.unsigned(0);
     const tagged = layout.filter((field) =>
@@ -355,7 +357,7 @@ class FieldsEncoder {
         this.#records(value as Uint8Array | readonly Uint8Array[] | null);
         break;
       default:
-        // The compiler can't know that the type's method takes the type's value: schema.ts says so.
+        // Unchecked cast: schema.ts guarantees that the value matches the writer method for its type.
         (this.#writer[type] as (value: unknown) => void).call(this.#writer, value);
     }
   }
@@ -365,7 +367,7 @@ class FieldsEncoder {
     for (const value of values ?? []) this.#value(element, value);
   }
 
-  /** Most texts are short ASCII names, and a call to the encoder is slow for those. */
+  /** Has a fast path for short ASCII names, which are the common case and slow in `TextEncoder`. */
   #string(text: string | null): void {
     if (text === null || !isShortAscii(text)) {
       return this.#bytes(text === null ? null : utf8Of(text), true);
@@ -415,7 +417,7 @@ function isShortAscii(text: string): boolean {
   return true;
 }
 
-/** The text in UTF-8, cut before the character that would exceed the limit. */
+/** Encodes a string as UTF-8, truncated at a character boundary to {@link STRING_BYTES_MAX}. */
 function utf8Of(text: string): Uint8Array {
   if (3 * text.length <= STRING_BYTES_MAX) return ENCODER.encode(text);
   const bytes = new Uint8Array(STRING_BYTES_MAX);

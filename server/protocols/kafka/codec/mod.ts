@@ -1,11 +1,11 @@
 /**
- * The codec of Kafka's messages: bytes to typed values and back. It decides nothing, and does no work per message where a
- * batch passes through.
+ * The Kafka protocol codec, which converts between bytes and typed values. It contains no policy, and it passes record
+ * batches through without parsing them.
  *
- * - `schema.ts` explains the tables that list a message's fields with their versions. The TypeScript types follow from them.
- * - `fields.ts` is the one encoder and decoder for all tables, on top of the basic types in `wire.ts`.
+ * - `schema.ts` defines the schemas, which list a message's fields and versions. TypeScript types are derived from them.
+ * - `fields.ts` encodes and decodes any schema, using the primitive types in `wire.ts`.
  *
- * Whatever bytes arrive, the result is a message or a typed error, and the memory it takes has a bound.
+ * For any input, decoding returns a message or throws a typed error, and uses bounded memory.
  *
  * Uses `world/` and `common/`.
  *

@@ -1,86 +1,85 @@
 /**
- * The form of the tables that describe Kafka's messages, and the TypeScript types that follow from them.
+ * The schema format for Kafka messages, and the TypeScript types that are derived from a schema.
  *
- * A table lists a message's fields in their order on the wire. A field is a type, or an object that also says which
- * versions have it:
+ * A schema lists a message's fields in wire order. A field is either a type or an object with a type and options:
  *
- * | in the table                                   | meaning                                                 |
- * | ---------------------------------------------- | ------------------------------------------------------- |
- * | `acks: "int16"`                                | a number that all versions have                         |
- * | `topics: [{ name: "string" }]`                 | an array of structs                                     |
- * | `{ type: "string", since: 3, until: 12 }`      | only versions 3 to 12 have it                           |
- * | `{ type: "string", nullable: 1 }`              | may be null from version 1 on                           |
- * | `{ type: "int32", since: 7, default: -1 }`     | -1 in other versions, and where an answer leaves it out |
+ * | definition                                 | meaning                                                  |
+ * | ------------------------------------------ | -------------------------------------------------------- |
+ * | `acks: "int16"`                            | an integer, present in all versions                      |
+ * | `topics: [{ name: "string" }]`             | an array of structs                                      |
+ * | `{ type: "string", since: 3, until: 12 }`  | present only in versions 3 to 12                         |
+ * | `{ type: "string", nullable: 1 }`          | nullable in version 1 and later                          |
+ * | `{ type: "int32", since: 7, default: -1 }` | -1 in other versions, or if the handler omits the field  |
  *
  * @module
  */
 
-/** What each type is in TypeScript. */
+/** Maps each scalar wire type to its TypeScript type. */
 export interface ScalarValues {
   bool: boolean;
   int8: number;
   int16: number;
   int32: number;
-  /** An offset, a time or a size. Beyond 2^53 it is rounded: no log gets there. */
+  /** An offset, a timestamp or a size. Values above 2^53 are rounded, but no log grows that large. */
   int64: number;
   float64: number;
-  /** 64 bits that name something, exactly. The definitions of Kafka call this int64 too. */
+  /** An exact 64-bit identifier. Kafka's message definitions call this int64, too. */
   id64: bigint;
-  /** In the textual form, lower case. */
+  /** A UUID in canonical lowercase form. */
   uuid: string;
   string: string;
-  /** A view of the message's bytes. Copy it to keep it longer than the message. */
+  /** A view of the message's buffer. Copy it if it must outlive the message. */
   bytes: Uint8Array;
-  /** Record batches, as they are stored. A view like `bytes`. */
+  /** Record batches in their stored format. Also a view of the message's buffer. */
   records: Uint8Array;
 }
 
-/** The types that have no fields. */
+/** The name of a primitive type. */
 export type Scalar = keyof ScalarValues;
 
-/** A scalar, an array of a type, or a struct. */
+/** A scalar, an array or a struct. */
 export type FieldType = Scalar | readonly [FieldType] | Fields;
 
-/** A field that some versions lack, or that may be missing or null. */
+/** A field with a version range, a default value, a tag or nullability. */
 export interface FieldOptions {
   readonly type: FieldType;
   /** The first version that has the field. */
   readonly since?: number;
-  /** The last version that has it. */
+  /** The last version that has the field. */
   readonly until?: number;
-  /** The first version in which it may be null. */
+  /** The first version in which the field is nullable. */
   readonly nullable?: number;
-  /** It is a tagged field (KIP-482) with this number. Such fields come last, in the order of their tags. */
+  /** The tag of a tagged field (KIP-482). Tagged fields must be listed last, in tag order. */
   readonly tag?: number;
-  /** Its value where it is missing. Without this: zero, false, or nothing in it. */
+  /** The value to use if the field is absent. Defaults to zero, false or empty. */
   readonly default?: number | bigint | string | boolean | null | readonly [];
 }
 
-/** The fields of a message or a struct, in their order on the wire. */
+/** The fields of a message or a struct, in wire order. */
 export interface Fields {
   readonly [name: string]: Scalar | readonly [FieldType] | FieldOptions;
 }
 
-/** The default of fields that say, as a set of bits, what a client may do: nobody computed it. */
+/** The value of an `authorizedOperations` bit field that was not computed. */
 export const OPERATIONS_UNKNOWN = -2147483648;
 
-/** One API: a kind of request, and its response. */
+/** The definition of one API: its key, versions, request and response. */
 export interface ApiSchema {
-  /** The number that a request's header begins with. */
+  /** The API key, which is the first field of the request header. */
   readonly key: number;
-  /** The first and last version that the tables describe. */
+  /** The minimum and maximum supported versions. */
   readonly versions: readonly [number, number];
-  /** From this version on, lengths are variable and structs may have tagged fields (KIP-482). Unknown ones are skipped. */
+  /** The first flexible version (KIP-482), with compact lengths and tagged fields. Unknown tags are skipped. */
   readonly flexible: number;
   /**
-   * With these requests, members connect and stay in their group, workers keep their leases, and transactions end.
-   * ⛔ Bytes on the wire don't delay them: a member that has read a lot would be taken for dead, and the next one would
-   * read the same again. A transaction would time out. What they store is still throttled (auth/call_costs.ts).
+   * Exempts the API from the byte-rate quota. Set it for requests that connect, maintain group membership, renew leases
+   * or end transactions. ⛔ Otherwise a throttled member would be removed from its group and its successor would reread
+   * the same data, or a transaction would time out. The data that they store is still throttled (auth/call_costs.ts).
    */
   readonly isNeverDelayed?: true;
-  /** An exception to `isNeverDelayed`: its response grows with the cluster, so a user in debt has a separate limit for it. */
+  /** Qualifies `isNeverDelayed`: the response grows with the cluster, so a separate limit applies to users over quota. */
   readonly isLookup?: true;
-  /** Its response doesn't wait for the end of the turn: the client can work while the node serves others. */
+  /** Sends the response before the event loop turn ends, so the client can proceed while the node serves others. */
   readonly isPrompt?: true;
   readonly request: Fields;
   readonly response: Fields;
@@ -94,7 +93,7 @@ type DecodedField<F> = F extends { readonly type: infer T }
   ? DecodedType<T> | (F extends { readonly nullable: number } ? null : never)
   : DecodedType<F>;
 
-/** What the decoder makes of a table's bytes. Fields that the version lacks have their default. */
+/** The decoded form of a schema. Fields that are absent in the version have their default values. */
 export type Decoded<F> = { readonly [Name in keyof F]: DecodedField<F[Name]> };
 
 type EncodableType<T> = T extends "records" ? Uint8Array | readonly Uint8Array[]
@@ -108,7 +107,7 @@ type EncodableField<F> = F extends { readonly type: infer T }
 
 type Omittable = { readonly default: unknown };
 
-/** What the encoder takes for a table: fields with a default may be left out. */
+/** The encoder's input for a schema. Fields with a default value are optional. */
 export type Encodable<F> =
   & {
     readonly [Name in keyof F as F[Name] extends Omittable ? never : Name]: EncodableField<F[Name]>;
@@ -119,7 +118,7 @@ export type Encodable<F> =
     >;
   };
 
-/** A list that some versions lack. Where it is missing, it is empty. */
+/** Defines an array field that defaults to empty in versions that don't have it. */
 export function optional<const Element extends FieldType, const Options extends object>(
   type: readonly [Element],
   options: Options,

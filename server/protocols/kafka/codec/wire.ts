@@ -1,5 +1,5 @@
 /**
- * Kafka's basic types on the wire, big-endian: a reader that checks bounds, and a writer that doesn't copy large data.
+ * Kafka's primitive wire types, in big-endian order: a bounds-checked reader, and a writer that doesn't copy large data.
  *
  * | type         | bytes                                                                           |
  * | ------------ | ------------------------------------------------------------------------------- |
@@ -7,7 +7,7 @@
  * | int8 … int64 | 1, 2, 4, 8: signed                                                              |
  * | float64      | 8                                                                               |
  * | uuid         | 16                                                                              |
- * | unsigned     | 1 to 5: groups of 7 bits, the lowest first; the high bit says that more follow  |
+ * | unsigned     | 1 to 5: a varint of 7-bit groups, lowest first; the high bit marks continuation |
  *
  * @module
  */
@@ -29,15 +29,15 @@ import {
 } from "../../../../world/mod.ts";
 
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
-/** Data from this size on is handed on as it is; what is smaller is copied, which is cheaper than a part of its own. */
-const OWN_PART_BYTES_MIN = 4096;
+/** Minimum size of data that is referenced instead of copied, in bytes. Below it, a copy is cheaper than a slice. */
+const ZERO_COPY_BYTES_MIN = 4096;
 const FIRST_BUFFER_BYTES = 256;
-/** A longer buffer isn't kept for the next message. */
-const KEPT_BUFFER_BYTES = 4096;
+/** Maximum size of a buffer that is reused for the next message, in bytes. */
+const REUSED_BUFFER_BYTES_MAX = 4096;
 
-/** Reads basic types. Every method throws {@link MalformedError} where bytes are missing. */
+/** Reads primitive types. Every method throws {@link MalformedError} if the input is truncated. */
 export class WireReader extends ByteReader {
-  /** How many bytes were read. */
+  /** The current read position, in bytes. */
   get at(): number {
     return this.place;
   }
@@ -58,7 +58,7 @@ export class WireReader extends ByteReader {
     return getInt32(this.source, this.take(4));
   }
 
-  /** Rounded if it is beyond 2^53. */
+  /** Rounds values above 2^53. */
   int64(): number {
     return getInt64(this.source, this.take(8));
   }
@@ -78,10 +78,10 @@ export class WireReader extends ByteReader {
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return wrapU32(value);
     }
-    throw new MalformedError(`The number before byte ${this.place} has more than 5 bytes.`);
+    throw new MalformedError(`Varint before byte ${this.place} is longer than 5 bytes.`);
   }
 
-  /** UTF-8. Bytes that aren't become U+FFFD, as in Kafka. */
+  /** Decodes UTF-8. Invalid bytes become U+FFFD, as in Kafka. */
   text(lengthBytes: number): string {
     return DECODER.decode(this.raw(lengthBytes));
   }
@@ -91,12 +91,12 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Writes basic types into parts: buffers of its own, and large data between them as it was given. */
+/** Writes primitive types to a list of slices. Small values go into its own buffers; large data is only referenced. */
 export class WireWriter {
   readonly #parts: Uint8Array[] = [];
   #partsBytes = 0;
   #buffer = new Uint8Array(FIRST_BUFFER_BYTES);
-  /** Where the part that is being written begins and ends in the buffer. */
+  /** Start and end position of the open slice in the buffer. */
   #start = 0;
   #end = 0;
 
@@ -104,20 +104,22 @@ export class WireWriter {
     return this.#partsBytes + this.#end - this.#start;
   }
 
-  /** Everything written so far. Write no more after this, unless it is {@link clear}ed. */
+  /** Returns all slices written so far. Call {@link clear} before writing again. */
   parts(): readonly Uint8Array[] {
     this.#closePart();
     return this.#parts;
   }
 
-  /** Begins again. The parts so far must no longer be in use. */
+  /** Resets the writer. The slices that it returned must no longer be in use. */
   clear(): void {
     this.#parts.length =
       this.#partsBytes =
       this.#start =
       this.#end =
         0;
-    if (this.#buffer.length > KEPT_BUFFER_BYTES) this.#buffer = new Uint8Array(FIRST_BUFFER_BYTES);
+    if (this.#buffer.length > REUSED_BUFFER_BYTES_MAX) {
+      this.#buffer = new Uint8Array(FIRST_BUFFER_BYTES);
+    }
   }
 
   bool(value: boolean): void {
@@ -125,7 +127,7 @@ export class WireWriter {
   }
 
   int8(value: number): void {
-    const at = this.#take(1); // first: it may replace the buffer
+    const at = this.#take(1); // must run first, because it may replace the buffer
     this.#buffer[at] = asInt8(value);
   }
 
@@ -134,7 +136,7 @@ export class WireWriter {
     putInt16(this.#buffer, at, value);
   }
 
-  /** Drops a fraction, which durations may have. */
+  /** Truncates the value, because durations may be fractional. */
   int32(value: number): void {
     const at = this.#take(4);
     putInt32(this.#buffer, at, Math.trunc(value));
@@ -163,15 +165,15 @@ export class WireWriter {
   unsigned(value: number): void {
     let rest = asU32(value);
     while (rest >= 0x80) {
-      this.int8((rest & 0x7f) - 0x80); // the highest bit is set
+      this.int8((rest & 0x7f) - 0x80); // sets the continuation bit
       rest >>>= 7;
     }
     this.int8(rest);
   }
 
-  /** Don't change `bytes` before the message is sent. */
+  /** The caller must not modify `bytes` until the message is sent. */
   raw(bytes: Uint8Array): void {
-    if (bytes.length >= OWN_PART_BYTES_MIN) {
+    if (bytes.length >= ZERO_COPY_BYTES_MIN) {
       this.#closePart();
       this.#parts.push(bytes);
       this.#partsBytes += bytes.length;
@@ -195,7 +197,7 @@ export class WireWriter {
     return at;
   }
 
-  /** Moves the part that is being written to a larger buffer. Closed parts keep the old one. */
+  /** Moves the open slice to a larger buffer. Closed slices still reference the old buffer. */
   #grow(lengthBytes: number): void {
     const written = this.#buffer.subarray(this.#start, this.#end);
     this.#buffer = new Uint8Array(Math.max(2 * this.#buffer.length, written.length + lengthBytes));
@@ -205,7 +207,7 @@ export class WireWriter {
   }
 }
 
-/** Bytes of all parts together. */
+/** Returns the total length of all slices, in bytes. */
 export function lengthOf(parts: readonly Uint8Array[]): number {
   let bytes = 0;
   for (const part of parts) bytes += part.length;

@@ -1,4 +1,4 @@
-// A reader for compacted.py: Compacted BOOTSTRAP TOPIC OFFSET. It finds the end as Connect and Streams do.
+// A consumer for compacted.py: Compacted BOOTSTRAP TOPIC OFFSET. It detects the end as Connect and Streams do.
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;

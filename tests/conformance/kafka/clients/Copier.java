@@ -1,5 +1,5 @@
-// A client for tests/cluster/transaction_kills_test.ts, with the new protocol of transactions. It does what
-// `copier.py BOOTSTRAP copy ID TIMEOUT_MS` does, in the same group: Copier BOOTSTRAP ID TIMEOUT_MS
+// A client for tests/cluster/transaction_kills_test.ts that uses the KIP-890 transaction protocol. It is equivalent to
+// `copier.py BOOTSTRAP copy ID TIMEOUT_MS`, and joins the same group. Usage: Copier BOOTSTRAP ID TIMEOUT_MS
 
 import java.time.Duration;
 import java.util.*;
@@ -34,7 +34,7 @@ public class Copier {
     } catch (KafkaException | IllegalStateException error) {
       System.out.println("ended " + nameOf(error));
     }
-    Runtime.getRuntime().halt(0); // without a word to the cluster
+    Runtime.getRuntime().halt(0); // exit without notifying the cluster
   }
 
   static boolean transact(
@@ -70,7 +70,7 @@ public class Copier {
         call.run();
         return;
       } catch (TimeoutException error) {
-        // Only the same call can find out what became of it.
+        // The outcome is unknown. Only a retry of the same call can resolve it.
       }
     }
   }

@@ -7,7 +7,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Clients with default settings for bench/cluster/clients.ts, which explains arguments and lines. */
+/** Java clients with default settings. bench/cluster/clients.ts documents the arguments and the output. */
 public class Pauses {
   static final int PAUSE_MS = 10;
 

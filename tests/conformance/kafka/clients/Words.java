@@ -12,7 +12,7 @@ import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.kstream.*;
 import org.apache.kafka.streams.state.KeyValueStore;
 
-/** Finds the lines that have a word: Words write|run|check BOOTSTRAP NAME FILE. streams.sh says what it is for. */
+/** Builds an index from words to lines, for streams.sh: Words write|run|check BOOTSTRAP NAME FILE. */
 public class Words {
   /** Lines per second. */
   static final int RATE = 200;
@@ -43,7 +43,7 @@ public class Words {
     }
   }
 
-  /** A message may be handled again after a crash. So the result is a set, which doesn't change by that. */
+  /** A message may be reprocessed after a crash. The result is a set, so reprocessing is idempotent. */
   static void run(String bootstrap, String name, Path state) {
     Properties config = new Properties();
     config.putAll(Map.of("application.id", name, "bootstrap.servers", bootstrap, "state.dir", state.toString(),
@@ -80,7 +80,7 @@ public class Words {
         consumer.poll(Duration.ofSeconds(1)).forEach(message -> found.put(message.key(), new TreeSet<>(List.of(message.value().split(" ")))));
     }
     long right = expected.entrySet().stream().filter(word -> word.getValue().equals(found.get(word.getKey()))).count();
-    System.out.println(right + " of " + expected.size() + " words have the right lines");
+    System.out.println(right + " of " + expected.size() + " words have the correct lines");
     System.exit(found.equals(expected) ? 0 : 1);
   }
 }

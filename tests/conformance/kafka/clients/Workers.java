@@ -1,7 +1,7 @@
-// Share consumers that crash, throw, stop or are slow, and a supervisor that starts them again.
-//   Workers BOOTSTRAP SCENARIO        runs a scenario; exits with 0 if every good job was finished
-//   Workers BOOTSTRAP SCENARIO NAME   one start of a worker that crashes; the supervisor runs this
-// A job is finished when its handler has ended, and the server has not refused its acknowledgement.
+// Share consumers that crash, throw, stop or are slow, and a supervisor that restarts them.
+//   Workers BOOTSTRAP SCENARIO        runs a scenario; exits with 0 if every good (non-poison) job was finished
+//   Workers BOOTSTRAP SCENARIO NAME   runs one instance of a crashing worker; used by the supervisor
+// A job is finished when its handler has returned and the server has not rejected its acknowledgement.
 
 import java.io.*;
 import java.time.Duration;
@@ -16,12 +16,12 @@ import org.apache.kafka.common.serialization.*;
 
 public class Workers {
   static final int JOBS = 100, POISON = 40, STARTS_MAX = 20, CRASHED = 9;
-  /** A worker gives up after this time without a job. Only a server that has dropped jobs makes it wait so long. */
+  /** Idle time after which a worker exits. A worker waits this long only if the server has dropped jobs. */
   static final long IDLE_MS = Long.getLong("idleMs", 120_000);
 
   enum Fault { CRASHES, THROWS, STOPS, IS_SLOW }
 
-  /** `commitsEach`: the worker confirms each job by itself, and otherwise each poll. */
+  /** `commitsEach`: whether the worker commits after each job instead of after each poll. */
   record Scenario(Fault fault, boolean commitsEach, int partitions) {
     boolean hasPoison() { return fault == Fault.CRASHES || fault == Fault.THROWS; }
   }
@@ -61,10 +61,10 @@ public class Workers {
     Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap);
     var group = new ArrayList<>(List.of(
       new ConfigEntry("share.auto.offset.reset", "earliest"),
-      // A crashed member keeps its partitions until its session ends.
+      // A crashed member retains its partitions until its session expires.
       new ConfigEntry("share.session.timeout.ms", "6000"),
       new ConfigEntry("share.heartbeat.interval.ms", "1000")));
-    // Only the slow worker's leases are meant to end. A minute is Kafka's maximum.
+    // Only the slow worker's locks should expire. One minute is Kafka's maximum lock duration.
     group.add(new ConfigEntry("share.record.lock.duration.ms", scenario.fault == Fault.IS_SLOW ? "1000" : "60000"));
     try (var admin = Admin.create(settings)) {
       admin.createTopics(List.of(new NewTopic(name, Optional.of(scenario.partitions), Optional.empty()))).all().get();
@@ -78,7 +78,7 @@ public class Workers {
     }
   }
 
-  /** Like `work`, in a process of its own. */
+  /** Runs `work` in a separate process. */
   static boolean workInProcess(String scenarioName, IntPredicate onFinished) throws Exception {
     var worker = new ProcessBuilder(
       "java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-DidleMs=" + IDLE_MS,
@@ -94,7 +94,7 @@ public class Workers {
     }
   }
 
-  /** One start of a worker. `onFinished` returns whether all jobs are finished. Returns whether to start again. */
+  /** Runs one worker instance. `onFinished` returns whether all jobs are finished. Returns whether to restart. */
   static boolean work(IntPredicate onFinished) throws Exception {
     Map<String, Object> settings =
       Map.of("bootstrap.servers", bootstrap, "group.id", name, "share.acknowledgement.mode", "explicit");
@@ -116,7 +116,7 @@ public class Workers {
       }
       return false;
     } catch (PoisonException error) {
-      return true; // the consumer has closed in order
+      return true; // the consumer has closed gracefully
     }
   }
 
@@ -131,7 +131,7 @@ public class Workers {
     if (jobs.isEmpty()) return false;
     var confirmed = new HashSet<Integer>();
     consumer.commitSync().forEach((partition, error) -> {
-      // After a timeout the server may have stored the acknowledgement. Then the job never comes again.
+      // After a timeout, the server may have stored the acknowledgement. In that case the job is never redelivered.
       if (error.isEmpty() || error.get() instanceof RetriableException) confirmed.add(partition.partition());
     });
     boolean isComplete = false;

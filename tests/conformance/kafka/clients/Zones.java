@@ -1,4 +1,4 @@
-// A reader for zones.py: Zones BOOTSTRAP TOPIC ZONE
+// A consumer for zones.py: Zones BOOTSTRAP TOPIC ZONE
 import java.time.Duration;
 import java.util.Map;
 import org.apache.kafka.clients.consumer.KafkaConsumer;

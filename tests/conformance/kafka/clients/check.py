@@ -1,8 +1,8 @@
-"""Reads what a smoke program received and says whether it is all there.
+"""Verifies that a smoke test received every record exactly once and in order.
 
-Lines on stdin: `total N` once, and for each record received
-`PHASE MEMBER PARTITION OFFSET KEY VALUE HEADER` (smoke.py has the three phases).
-Prints one word, `ok`, or what is wrong; exit code 0 only for `ok`.
+Input lines on stdin: `total N` once, and for each received record
+`PHASE MEMBER PARTITION OFFSET KEY VALUE HEADER` (smoke.py defines the three phases).
+Prints `ok` and exits with 0, or prints the errors and fails.
 """
 import sys
 from collections import defaultdict
@@ -22,7 +22,7 @@ for phase, member, partition, offset, key, value, header in rows:
     if home.setdefault(key, partition) != partition:
         wrong.append(f"key {key} in partitions {home[key]} and {partition}")
     if key != f"k{value % 50}" or not header.startswith("codec="):
-        wrong.append(f"message {value} came with key {key}, header {header}")
+        wrong.append(f"message {value} has unexpected key {key}, header {header}")
     if last.get((phase, member, partition), -1) >= offset:
         wrong.append(f"partition {partition}: offset {offset} after {last[phase, member, partition]}")
     last[phase, member, partition] = offset
@@ -39,13 +39,13 @@ else:
 for partition, records in log.items():
     values = [records[o] for o in sorted(records)]
     if values != sorted(values):
-        wrong.append(f"partition {partition} holds messages out of order")
+        wrong.append(f"partition {partition} has messages out of order")
 if len(log) != 3:
     wrong.append(f"records in {len(log)} partitions, not 3")
 if len({r[1] for r in rows if r[0] == "1"}) != 2:
-    wrong.append("not both members of the group received records")
+    wrong.append("a group member received no records")
 if any(r[0] == "3" for r in rows):
-    wrong.append("records came again after all were committed")
+    wrong.append("records were redelivered after all offsets were committed")
 
-print("; ".join(wrong[:3]) + (f"; … {len(wrong)} faults" if len(wrong) > 3 else "") if wrong else "ok")
+print("; ".join(wrong[:3]) + (f"; … {len(wrong)} errors" if len(wrong) > 3 else "") if wrong else "ok")
 sys.exit(1 if wrong else 0)

@@ -1,5 +1,5 @@
 // Prints the committed messages of a topic up to "last", with github.com/segmentio/kafka-go: committed BOOTSTRAP TOPIC BYTES
-// transactions.py judges them.
+// transactions.py verifies the output.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// The Go readers for compacted.py: compacted sarama|kafka-go|franz-go BOOTSTRAP TOPIC OFFSET
+// The Go consumers for compacted.py: compacted sarama|kafka-go|franz-go BOOTSTRAP TOPIC OFFSET
 package main
 
 import (
@@ -58,5 +58,5 @@ func main() {
 			})
 		}
 	}
-	log.Fatal("the reader has ended early")
+	log.Fatal("the consumer stopped early")
 }

@@ -1,4 +1,4 @@
-// The Node readers for compacted.py, in a folder whose node_modules has them:
+// The Node consumers for compacted.py. Run it in a directory whose node_modules contains the clients:
 //   node compacted.mjs kafkajs|platformatic BOOTSTRAP TOPIC OFFSET
 // deno-lint-ignore-file no-console
 import { createRequire } from "node:module";

@@ -1,10 +1,10 @@
-"""The judge of compacted.sh, and its Python clients.
+"""The verifier for compacted.sh, and its Python consumers.
 
-    compacted.py judge BOOTSTRAP TOPIC FOLDER READER...    writes the topic unless FOLDER knows it, and runs the reader
+    compacted.py judge BOOTSTRAP TOPIC DIR CONSUMER...    fills the topic (once per DIR), and runs the consumer
     compacted.py librdkafka|aiokafka BOOTSTRAP TOPIC OFFSET
 
-A reader gets the last three arguments. It prints "offset key value" for each message, with "null" for a tombstone, and
-ends when it has come to the end that the server names.
+A consumer receives the last three arguments. It prints "offset key value" for each message, with "null" for a
+tombstone, and exits when it reaches the end offset that the server reports.
 """
 
 import asyncio
@@ -51,13 +51,13 @@ async def aiokafka(bootstrap, topic, offset):
 
 
 def write(bootstrap, topic):
-    """Returns the lines that compaction must leave, once it has."""
+    """Fills the topic, waits for compaction, and returns the expected lines."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     admin.create_topics([NewTopic(topic, 1, config=SETTINGS)])[topic].result(60)
     newest = {}
 
     def send(rows, settings=None, commits=None):
-        """One batch, as far as the client allows. With `commits` it is a transaction."""
+        """Sends one batch, if the client allows it. With `commits`, sends it in a transaction."""
         common = {"bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 1000}
         own = {} if commits is None else {"transactional.id": topic}
         producer = Producer({**common, "message.max.bytes": 4 * SEGMENT_BYTES, **own, **(settings or {})})
@@ -77,12 +77,12 @@ def write(bootstrap, topic):
     replaced = [("last", "old")]
     send(replaced * 3000)
     for codec in ["none", "gzip"] if topic.endswith("-gzip") else ["none", "gzip", "snappy", "lz4", "zstd"]:
-        # The batch loses its first and last messages, and two of three in between.
+        # Compaction removes the batch's first and last messages, and two thirds of the others.
         rows = [row for i in range(100) for row in replaced * 2 + [(f"{codec}{i}", f"value{i}")]]
         send(rows + replaced * 50, {"compression.type": codec})
     send([("none1", "aborted"), ("never", "aborted")], commits=False)
     send([("none2", "committed"), ("none3", None)], commits=True)
-    send([("last", "x" * 100)] * 25_000)  # whole segments
+    send([("last", "x" * 100)] * 25_000)  # several complete segments
     send([("middle", "after the long gap")])
     send(replaced * 3000 + [("last", "x" * SEGMENT_BYTES)])  # fills its segment
     send([("last", "new")])
@@ -105,7 +105,7 @@ def judge(bootstrap, topic, folder, *reader):
     offsets = [int(each.split()[0]) for each in expected]
     gaps = [offsets[0], offsets[-2] - offsets[-3] - 1, offsets[-1] - offsets[-2] - 1]
     assert min(gaps) >= 3000, gaps
-    # From the beginning, and from a gap within a batch.
+    # Read from the log start offset, and from a gap within a batch.
     for start in [0, offsets[150] + 1]:
         run = subprocess.run([*reader, bootstrap, topic, str(start)], stdout=subprocess.PIPE, text=True, timeout=90, check=True)
         got, wanted = run.stdout.splitlines(), [each for each, at in zip(expected, offsets) if at >= start]

@@ -1,6 +1,6 @@
-"""Clients for tests/cluster/transaction_kills_test.ts, with the old protocol of transactions:
+"""Clients for tests/cluster/transaction_kills_test.ts, which use the old transaction protocol:
 copier.py BOOTSTRAP copy ID TIMEOUT_MS      copies `input` to `left` and `right`, and aborts some transactions
-copier.py BOOTSTRAP abandon ID TIMEOUT_MS   writes to both, and ends without a commit or an abort
+copier.py BOOTSTRAP abandon ID TIMEOUT_MS   writes to both, and exits without a commit or an abort
 copier.py BOOTSTRAP read                    prints their committed messages"""
 import os, random, sys, threading, time, uuid
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
@@ -11,7 +11,7 @@ ABORTED_SHARE = 0.2
 COLLECT_S = 0.1
 MESSAGES_MAX = 500
 SESSION_MS = 6000
-POLL_MS_MAX = 30_000  # a rebalance waits so long for a member that is busy
+POLL_MS_MAX = 30_000  # how long a rebalance waits for a busy member
 STUCK_S = 20
 sending_since = float("inf")
 bootstrap, role, *rest = sys.argv[1:]
@@ -39,8 +39,8 @@ def new_producer(name, timeout_ms):
 
 
 def end_if_stuck():
-    """librdkafka 2.16 never returns from send_offsets_to_transaction() if the coordinator that it knows has left the list of
-    brokers meanwhile (spec/KAFKA.md). Its supervisor starts it again."""
+    """librdkafka 2.16 never returns from send_offsets_to_transaction() if its cached coordinator has left the broker
+    list in the meantime. The supervisor then restarts this process."""
     while time.monotonic() - sending_since < STUCK_S:
         time.sleep(1)
     tell("ended", "stuck")
@@ -62,7 +62,8 @@ def copy(name, timeout_ms):
             if message is not None and not message.error():
                 messages.append(message)
         if messages and not transact(producer, consumer, messages):
-            # If the commit's outcome is unknown, the error is fatal. So these messages were not copied.
+            # An unknown commit outcome is a fatal error, so reaching this point means that the messages were not
+            # copied.
             for partition, offset in {m.partition(): m.offset() for m in reversed(messages)}.items():
                 consumer.seek(TopicPartition("input", partition, offset))
 
@@ -121,4 +122,4 @@ try:
     {"copy": copy, "abandon": abandon, "read": read}[role](*rest)
 except KafkaException as error:
     tell("ended", error.args[0].name())
-os._exit(0)  # without a word to the cluster
+os._exit(0)  # exit without notifying the cluster

@@ -1,5 +1,5 @@
-// Logins of franz-go: login BOOTSTRAP [CA_FILE]
-// The same cases as login.py.
+// SASL authentication tests for franz-go: login BOOTSTRAP [CA_FILE]
+// Runs the same cases as login.py.
 package main
 
 import (
@@ -95,5 +95,5 @@ func main() {
 	for _, mechanism := range mechanisms[:2] {
 		attempt("wrong password "+mechanism, write(mechanism, "sesam", topic, "x"))
 	}
-	attempt("missing right", write("PLAIN", password, "secrets", "x"))
+	attempt("missing ACL", write("PLAIN", password, "secrets", "x"))
 }

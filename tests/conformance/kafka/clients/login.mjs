@@ -1,5 +1,5 @@
-// Logins of Node clients: node login.mjs CLIENT BOOTSTRAP [CA_FILE] (in a folder whose node_modules has them).
-// The same cases as login.py.
+// SASL authentication tests for the Node clients: node login.mjs CLIENT BOOTSTRAP [CA_FILE]
+// Runs the same cases as login.py. Run it in a directory whose node_modules contains the clients.
 // deno-lint-ignore-file no-console
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -10,13 +10,13 @@ const [username, topic, group] = ["orders-app", `orders-${name}`, `billing-${nam
 const PASSWORD = "sesame";
 const tls = authority && { ca: [readFileSync(authority, "utf8")] };
 
-/** Calls `start` with a function for each message's value, until the wanted one comes. */
+/** Calls `start` with a callback for message values, and waits for the expected value. */
 async function until(wanted, start) {
   let stop;
   let timer;
   try {
     await new Promise((resolve, reject) => {
-      timer = setTimeout(() => reject(new Error("the message never came")), 30_000);
+      timer = setTimeout(() => reject(new Error("the message never arrived")), 30_000);
       start((value) => String(value) === wanted && resolve()).then((end) => stop = end, reject);
     });
   } finally {
@@ -72,7 +72,7 @@ async function platformatic() {
       const producer = new Producer({
         ...at(mechanism, password),
         serializers,
-        idempotent: password === PASSWORD, // otherwise it tries forever
+        idempotent: password === PASSWORD, // otherwise it retries forever
         autocreateTopics: true,
       });
       try {
@@ -97,7 +97,7 @@ async function platformatic() {
   };
 }
 
-/** The messages of an error and of those that it comes from. */
+/** Returns the messages of an error and of its causes. */
 function textOf(error) {
   const causes = [error.cause, ...error.errors ?? []].filter(Boolean).map(textOf);
   return `${error.name} ${error.message} ${causes.join(" ")}`.replace(/\s+/g, " ");
@@ -106,7 +106,7 @@ function textOf(error) {
 async function attempt(label, action) {
   let timer;
   const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error("no answer within 40 s")), 40_000);
+    timer = setTimeout(() => reject(new Error("no response within 40 s")), 40_000);
   });
   console.log(`${label}\t${await Promise.race([action(), late]).then(() => "ok", textOf)}`);
   clearTimeout(timer);
@@ -129,5 +129,5 @@ for (const mechanism of mechanisms.slice(0, 2)) {
   await attempt(`wrong password ${mechanism}`, () => client.write(wrong));
 }
 const forbidden = { mechanism: "PLAIN", password, value: "x", to: "secrets" };
-await attempt("missing right", () => client.write(forbidden));
+await attempt("missing ACL", () => client.write(forbidden));
 process.exit(0);

@@ -1,4 +1,4 @@
-"""Logins of clients driven from Python: login.py CLIENT BOOTSTRAP [CA_FILE]. logins.sh says what each line means."""
+"""SASL tests for clients driven from Python: login.py CLIENT BOOTSTRAP [CA_FILE]. logins.sh documents the output."""
 import asyncio, logging, os, subprocess, sys, tempfile, time
 
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
@@ -38,7 +38,7 @@ class Confluent:
                     raise RuntimeError(record.error().str())
                 if record and record.value() == wanted:
                     return consumer.commit(record, asynchronous=False)
-            raise TimeoutError("the message never came")
+            raise TimeoutError("the message never arrived")
         finally:
             consumer.close()
 
@@ -54,7 +54,7 @@ class Kcat(Confluent):
     def read(self, mechanism, password, topic, wanted):
         out = self.run(["-C", "-e", "-t", topic, *self.options(mechanism, password)], b"")
         if wanted not in out.split(b"\n"):
-            raise RuntimeError("the message never came")
+            raise RuntimeError("the message never arrived")
 
     def run(self, args, text):
         done = subprocess.run(["timeout", "15", "kcat", *args], input=text, capture_output=True)
@@ -82,7 +82,7 @@ class KafkaPython:
         found = any(record.value == wanted for record in consumer)
         consumer.close()
         if not found:
-            raise TimeoutError("the message never came")
+            raise TimeoutError("the message never arrived")
 
 
 class Aiokafka(KafkaPython):
@@ -127,7 +127,7 @@ class Console:
         out = self.run("consumer.ConsoleConsumer", mechanism, password,
                        ["--topic", topic, "--group", GROUP, "--from-beginning", "--max-messages", "1", "--timeout-ms", "30000"], b"")
         if wanted not in out.split(b"\n"):
-            raise RuntimeError("the message never came")
+            raise RuntimeError("the message never arrived")
 
     def run(self, tool, mechanism, password, args, text):
         module = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"
@@ -146,7 +146,7 @@ sasl.jaas.config=org.apache.kafka.common.security.{module}LoginModule required u
 
 
 class Log(logging.Handler):
-    """Some clients say only here why something fails."""
+    """Some clients report the cause of a failure only in their log."""
     def __init__(self):
         super().__init__(logging.WARNING)
         self.lines = []
@@ -176,4 +176,4 @@ for mechanism in MECHANISMS:
     attempt(f"read {mechanism}", lambda: client.read(mechanism, PASSWORD, TOPIC, value))
 for mechanism in MECHANISMS[:2]:
     attempt(f"wrong password {mechanism}", lambda: client.write(mechanism, "sesam", TOPIC, b"x"))
-attempt("missing right", lambda: client.write("PLAIN", PASSWORD, "secrets", b"x"))
+attempt("missing ACL", lambda: client.write("PLAIN", PASSWORD, "secrets", b"x"))

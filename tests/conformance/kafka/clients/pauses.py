@@ -1,4 +1,4 @@
-"""librdkafka with default settings for bench/cluster/clients.ts, which explains arguments and lines."""
+"""librdkafka clients with default settings. bench/cluster/clients.ts documents the arguments and the output."""
 import itertools, sys, time
 from confluent_kafka import Consumer, Producer
 

@@ -1,5 +1,6 @@
-// Smoke programs for Node clients: node smoke.mjs CLIENT BOOTSTRAP (in a folder whose node_modules has them).
-// The same scenario as smoke.py; check.py judges what it prints.
+// Smoke tests for the Node clients: node smoke.mjs CLIENT BOOTSTRAP
+// Runs the same scenario as smoke.py, in a directory whose node_modules contains the clients. check.py verifies the
+// output.
 // deno-lint-ignore-file no-console
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
@@ -159,7 +160,7 @@ const produce = async (some) => {
   for (const part of some) await client.produce(...part);
 };
 
-/** Starts members, calls `meanwhile` once all hold partitions, stops them when `until` records came. */
+/** Starts the members, calls `meanwhile` once all have partitions, and stops them after `until` records. */
 async function group(phase, members, until, meanwhile) {
   const joins = Array.from({ length: members }, () => deferred());
   const stops = await Promise.all(joins.map((j, i) => client.consume(phase, "ab"[i], j.resolve)));

@@ -1,4 +1,4 @@
-// The Node clients of transactions.py, in a folder whose node_modules has them:
+// The Node clients for transactions.py. Run it in a directory whose node_modules contains the clients:
 //   node transactions.mjs write|read CLIENT BOOTSTRAP NAME [BYTES]
 // deno-lint-ignore-file no-console
 import assert from "node:assert/strict";
@@ -39,7 +39,7 @@ async function platformatic() {
   const at = { clientId: "test", bootstrapBrokers: [bootstrap] };
   const consume = (consumer, options) =>
     consumer.consume({ topics: [topic], mode: "earliest", autocommit: false, ...options });
-  // It commits offsets only for a member of the group.
+  // This client commits offsets only for a group member.
   let member;
   return {
     start() {

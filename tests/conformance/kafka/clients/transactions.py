@@ -1,4 +1,4 @@
-"""One test of transactions.sh: transactions.py TEST BOOTSTRAP. It fails with an exception."""
+"""Runs one test of transactions.sh: transactions.py TEST BOOTSTRAP. Raises an exception on failure."""
 
 import asyncio
 import os
@@ -13,9 +13,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 test, bootstrap = sys.argv[1:]
 AT = {"bootstrap.servers": bootstrap}
-# The topic, the group, and the beginning of transactional ids.
+# The name of the topic and the group, and the prefix of the transactional ids.
 NAME = f"txn-{test}-{uuid.uuid4().hex[:8]}"
-# The last committed message of each test. Readers stop there.
+# The last committed message of each test, at which consumers stop.
 LAST = "last"
 WAIT_S = 60
 NODE_PROGRAM = os.path.join(os.path.dirname(__file__), "transactions.mjs")
@@ -41,11 +41,11 @@ def must_fail(commit):
         commit()
     except Exception as error:
         return print("refused:", repr(error))
-    raise AssertionError("a producer that was fenced has committed")
+    raise AssertionError("a fenced producer was able to commit")
 
 
-# Writers commit "first" with the offset 5, and abort "aborted" with the offset 7. Then they send "fenced", a second producer
-# starts with the same id and commits LAST, and the first one can't commit.
+# Each producer commits "first" with offset 5, and aborts "aborted" with offset 7. It then sends "fenced". A second
+# producer starts with the same transactional id and commits LAST, after which the first one must fail to commit.
 
 
 def write_confluent():
@@ -124,7 +124,7 @@ def check_writer(client):
     assert position.offset == 5, position
 
 
-# Readers return the committed messages up to LAST, and ask for so many bytes at a time.
+# Each consumer returns the committed messages up to LAST, using the given fetch size.
 
 
 def until_last(values):
@@ -185,7 +185,7 @@ def read(client, size):
 
 
 def check_reader(client):
-    """Three producers take turns at random. So an answer often has only a part of a transaction, and not its marker."""
+    """Three producers interleave randomly, so a fetch often returns part of a transaction without its marker."""
     dice = random.Random(1)
     producers = [producer(f"-{n}") for n in range(3)]
     # The values of each producer's open transaction.
@@ -216,13 +216,13 @@ def check_reader(client):
     end(producers[0], True)
     expected = [value for value in sent if value not in aborted]
     assert 20 < len(aborted) < 60
-    # It isn't decided while the others read.
+    # This transaction stays open while the consumers read.
     add(producers[1], "open")
     assert list(read_confluent(1_000_000)) == expected
     for size in 1_000_000, 1024:
         found = read(client, size)
         wrong = [value.rstrip(".") for value in set(found) ^ set(expected)]
-        assert found == expected, f"{len(found)} of {len(expected)} with {size} bytes at a time; wrong: {wrong}"
+        assert found == expected, f"{len(found)} of {len(expected)} with fetch size {size}; mismatches: {wrong}"
     end(producers[1], False)
 
 
@@ -245,7 +245,7 @@ def check_tool():
     assert abs(int(described["CurrentTransactionStartTimeMs"]) / 1000 - time.time()) < 300
     [writer] = tool("describe-producers", *partition)
     assert (writer["ProducerId"], writer["CurrentTransactionStartOffset"]) == (listed["ProducerId"], "0")
-    # The coordinator knows it: so it doesn't hang, and can't be aborted in one partition alone.
+    # The coordinator tracks this transaction, so it is not hanging and cannot be aborted in a single partition.
     assert tool("find-hanging", "--topic", NAME, "--max-transaction-timeout", "0") == []
     assert tool("abort", *partition, "--start-offset", "0") is None
     assert tool("forceTerminateTransaction", "--transactionalId", NAME) is not None
@@ -261,6 +261,6 @@ admin = AdminClient(AT)
 admin.create_topics([NewTopic(NAME, 1)])[NAME].result(WAIT_S)
 kind, _, client = test.partition("-")
 {"write": check_writer, "read": check_reader, "tool": lambda _: check_tool()}[kind](client)
-# Some of the clients would wait for their connections.
+# Exit immediately, because some clients would block on their open connections.
 sys.stdout.flush()
 os._exit(0)

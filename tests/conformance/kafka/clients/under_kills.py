@@ -1,4 +1,4 @@
-"""Clients for tests/cluster/client_kills_test.ts, which reads their lines:
+"""Clients for tests/cluster/client_kills_test.ts, which parses their output:
 under_kills.py BOOTSTRAP TOPIC produce
 under_kills.py BOOTSTRAP TOPIC classic|consumer GROUP"""
 import signal, sys, time
@@ -23,7 +23,7 @@ def produce():
     def on_delivery(error, message):
         tell("failed", error) if error else tell("stored", message.partition(), message.offset(), message.value().decode())
 
-    # Without a time limit, each message must get its place at last.
+    # There is no delivery timeout, so each message must eventually be assigned an offset.
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "message.timeout.ms": 0})
     number = 0
     while not is_ending:

@@ -1,4 +1,4 @@
-// A reader for zones.py with franz-go: zones BOOTSTRAP TOPIC ZONE
+// A franz-go consumer for zones.py: zones BOOTSTRAP TOPIC ZONE
 package main
 
 import (

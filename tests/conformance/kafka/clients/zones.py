@@ -1,10 +1,10 @@
-"""The judge of zones.sh, and its reader with librdkafka.
+"""The verifier for zones.sh, and its librdkafka consumer.
 
-    zones.py judge BOOTSTRAP TOPIC ZONE READER…
+    zones.py judge BOOTSTRAP TOPIC ZONE CONSUMER…
     zones.py librdkafka BOOTSTRAP TOPIC ZONE
 
-A reader gets the arguments BOOTSTRAP TOPIC ZONE. It reads all partitions from their beginning, prints the partition and the
-offset of each message, and runs until it is killed.
+A consumer receives the arguments BOOTSTRAP TOPIC ZONE. It reads all partitions from the earliest offset, prints the
+partition and offset of each message, and runs until it is killed.
 """
 
 import re
@@ -19,7 +19,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 PARTITIONS = 6
 VALUE = b"x" * 1000
-# Messages of each partition: before the reader starts, and in each round while it waits at the end.
+# Messages per partition: before the consumer starts, and in each round while it is caught up.
 BACKLOG = 300
 ROUNDS = 30
 PER_ROUND = 10
@@ -45,7 +45,7 @@ def read(bootstrap, topic, zone):
 
 
 def byte_counts(nodes):
-    """The sums of METRICS over all nodes."""
+    """Returns the sums of METRICS over all nodes."""
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     pages = [direct.open(f"http://{node.host}:{node.port}/metrics", timeout=TIMEOUT_S).read().decode() for node in nodes]
     return [
@@ -55,7 +55,7 @@ def byte_counts(nodes):
 
 
 def measure(bootstrap, topic, zone, command):
-    """Returns the share of bytes that crossed zones, and a line about it."""
+    """Returns the fraction of bytes that crossed zones, and a summary line."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     admin.create_topics([NewTopic(topic, PARTITIONS, 3)])[topic].result(TIMEOUT_S)
     nodes = admin.list_topics(timeout=TIMEOUT_S).brokers.values()
@@ -71,7 +71,7 @@ def measure(bootstrap, topic, zone, command):
     def expect(count):
         for _ in range(count * PARTITIONS):
             line = reader.stdout.readline()
-            assert line, "the reader has ended"
+            assert line, "the consumer exited"
             partition, offset = map(int, line.split())
             assert offset == offsets[partition], f"partition {partition}: got {offset}, not {offsets[partition]}"
             offsets[partition] += 1
@@ -82,7 +82,7 @@ def measure(bootstrap, topic, zone, command):
     delays = []
     try:
         expect(BACKLOG)
-        # Each round waits for the reader. So a replica that stalls on a slow machine costs only one round's bytes.
+        # Each round waits for the consumer, so a replica that stalls on a slow host affects only one round's bytes.
         for _ in range(ROUNDS):
             write(PER_ROUND)
             written = time.monotonic()

@@ -1,17 +1,18 @@
 /**
- * `deno run -A tests/conformance/replication/trace/main.ts`: lets TLC check one run of the code against `spec/Walrus.tla`.
+ * `deno run -A tests/conformance/replication/trace/main.ts`: validates one run of the code against `spec/Walrus.tla`
+ * with TLC.
  *
- * It simulates a cluster, translates the first steps to the specification's actions, writes a TLA+ module that allows
- * only these steps, and runs TLC on it. Without `TLA2TOOLS_JAR` it only writes the module.
+ * It simulates a cluster, translates the first events to actions of the specification, generates a TLA+ module that
+ * allows only those steps, and runs TLC on it. Without `TLA2TOOLS_JAR`, it only generates the module.
  *
  * | option | meaning |
  * | ------ | ------- |
- * | `--seed N`, `--scenario S` | the simulated cluster |
- * | `--steps N` | how many steps are translated |
- * | `--with CopyTail,Crash` | uses the first seed from N on that has steps of all these actions |
- * | `--traces FOLDER` | uses the traces of real processes (`WALRUS_TRACE`) instead of a simulation |
- * | `--spoil commit\|lease\|read\|copy\|fence` | breaks a rule in the trace, which TLC must refuse |
- * | `--out FOLDER` | keeps the module |
+ * | `--seed N`, `--scenario S` | selects the simulation |
+ * | `--steps N` | maximum number of steps to translate |
+ * | `--with CopyTail,Crash` | uses the first seed from N on whose trace contains all these actions |
+ * | `--traces DIR` | uses the traces of real processes (`WALRUS_TRACE`) instead of a simulation |
+ * | `--mutate commit\|lease\|read\|copy\|fence` | injects a rule violation, which TLC must reject |
+ * | `--out DIR` | writes the module to this directory and keeps it |
  *
  * @module
  */
@@ -23,25 +24,25 @@ import { type FaultScenarioName, SCENARIOS } from "../../../sim/scenarios.ts";
 import { simulate } from "../../../sim/simulation.ts";
 import { mergeTraces, parseTrace } from "../merge.ts";
 import type { SpecTrace } from "./spec_step.ts";
-import { brokenTrace } from "./broken_traces.ts";
+import { mutateTrace } from "./mutations.ts";
 import { configurationOf, FOLLOWED, moduleOf, TRACE_MODULE } from "./trace_module.ts";
 import { translate } from "./translator.ts";
 
 const HEAP_MEGABYTES = 1500;
-/** How many seeds `--with` tries. */
+/** Maximum number of seeds that `--with` tries. */
 const SEEDS_MAX = 2000;
 
 const { values } = parseArgs({
   options: {
     seed: { type: "string", default: "1" },
     scenario: { type: "string" },
-    /** Actions that the steps must contain, separated by commas. */
+    /** Comma-separated actions that the trace must contain. */
     with: { type: "string", default: "" },
-    /** A folder with traces of real processes. */
+    /** A directory with traces of real processes. */
     traces: { type: "string" },
     topic: { type: "string", default: "t" },
     steps: { type: "string", default: "400" },
-    spoil: { type: "string" },
+    mutate: { type: "string" },
     out: { type: "string" },
   },
 });
@@ -52,7 +53,7 @@ async function main(): Promise<number> {
   const trace = values.traces === undefined
     ? await traceOfSeeds(Number(values.seed))
     : await traceOfProcesses(values.traces);
-  if (values.spoil !== undefined) trace.steps = brokenTrace(trace.steps, values.spoil);
+  if (values.mutate !== undefined) trace.steps = mutateTrace(trace.steps, values.mutate);
   describe(trace);
   const folder = values.out ?? await Deno.makeTempDir({ prefix: "walrus-spec-" });
   try {
@@ -82,7 +83,7 @@ async function traceOfProcesses(folder: string): Promise<SpecTrace> {
     }
   }
   const { order, problem } = mergeTraces(traces);
-  if (problem !== null) throw new Error(`the traces are refused: ${problem}`);
+  if (problem !== null) throw new Error(`the checker rejected the traces: ${problem}`);
   return await translated(order);
 }
 
@@ -119,7 +120,7 @@ function describe({ steps, segments, nodes, end }: SpecTrace): void {
   for (const { action } of steps) counts.set(action, (counts.get(action) ?? 0) + 1);
   console.log(`${steps.length} steps, ${segments - 1} segments, nodes ${nodes}`);
   console.log([...counts].map(([action, count]) => `${action} ${count}`).join(", "));
-  if (end) console.log(`the translation ends there: ${end}`);
+  if (end) console.log(`translation stopped: ${end}`);
 }
 
 async function write(folder: string, trace: SpecTrace): Promise<void> {
@@ -132,11 +133,11 @@ async function write(folder: string, trace: SpecTrace): Promise<void> {
   await Deno.writeTextFile(`${folder}/${TRACE_MODULE}.cfg`, configurationOf(trace, spec));
 }
 
-/** Runs TLC, which must be able to follow the trace to its end. With `--spoil` it must not. Returns the exit code. */
+/** Runs TLC, which must accept the entire trace, or reject it with `--mutate`. Returns the exit code. */
 async function check(folder: string, { steps }: SpecTrace): Promise<number> {
   const jar = Deno.env.get("TLA2TOOLS_JAR");
   if (!jar) {
-    console.log("TLC is skipped: TLA2TOOLS_JAR does not name the jar of the TLA+ tools");
+    console.log("TLC skipped: TLA2TOOLS_JAR is not set to the path of the TLA+ tools jar");
     return 0;
   }
   const args = ["-XX:+UseParallelGC", `-Xmx${HEAP_MEGABYTES}m`, "-cp", jar, "tlc2.TLC"];
@@ -147,14 +148,14 @@ async function check(folder: string, { steps }: SpecTrace): Promise<number> {
   await Deno.remove(`${folder}/states`, { recursive: true }).catch(() => {});
   const violated = /^Error: (?:Invariant|Action property) (\w+) is violated/m.exec(said)?.[1];
   if (violated === FOLLOWED) {
-    console.log(`TLC follows it to its end, and every safety property holds in each step`);
-    return values.spoil ? 1 : 0;
+    console.log(`TLC accepted the trace, and all safety properties hold in every step`);
+    return values.mutate ? 1 : 0;
   }
   const depth = /depth of the complete state graph search is (\d+)/.exec(said)?.[1];
   if (violated === undefined && depth !== undefined) {
     const step = steps[Number(depth) - 1]!;
-    console.log(`TLC refuses step ${depth}: ${JSON.stringify(step)}`);
-    return values.spoil ? 0 : 1;
+    console.log(`TLC rejected step ${depth}: ${JSON.stringify(step)}`);
+    return values.mutate ? 0 : 1;
   }
   console.log(violated ? `TLC: ${violated} is violated` : said.slice(-4000));
   return 1;

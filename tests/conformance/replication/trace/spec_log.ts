@@ -1,5 +1,5 @@
 /**
- * One partition's metadata and records in the specification's form: `meta`, and a number for each entry.
+ * One partition's metadata and records in the specification's representation: `meta`, and a number per message.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import type { Command } from "../../../../server/metadata/mod.ts";
 import type { TraceEvent } from "../../../../server/replication/segment/mod.ts";
 
-/** The specification has no action or value for something in the trace. */
+/** The trace contains an event or value that the specification does not model. */
 export class UntranslatableError extends Error {}
 
 /** A command of `meta`. */
@@ -15,18 +15,18 @@ export interface MetaCommand {
   /** The Raft index. */
   index: number;
   op: "open" | "begin" | "seal";
-  /** The segment that it seals or begins to seal. 0 if it creates the partition. */
+  /** The segment that the command seals or starts to seal, or 0 if it creates the partition. */
   segment: number;
   length: number;
   count: number;
-  /** The leader of the segment that it opens. */
+  /** The leader of the segment that the command opens. */
   leader: number;
   replicas: readonly number[];
-  /** Whether the steps contain its commit. */
+  /** Whether its commit has been emitted as a step. */
   isTold: boolean;
 }
 
-/** The leader and the replica set of the next segment in a seal. 0 and empty if they are unknown. */
+/** The next segment's leader and replica set in a seal, or 0 and an empty set if unknown. */
 export interface NextSegment {
   other: number;
   set: readonly number[];
@@ -34,12 +34,12 @@ export interface NextSegment {
 
 type Learnt = TraceEvent & { kind: "learn" };
 
-/** One per trace. */
+/** Tracks the metadata commands and records of one trace for the translator. */
 export class SpecLog {
   readonly commands: MetaCommand[] = [];
   readonly #events: readonly TraceEvent[];
   readonly #partition: string;
-  /** By segment and position: the record, and its number in the specification. Moves have 0. */
+  /** Each record and its number in the specification (0 for cursor moves), by segment and position. */
   readonly #records: Map<number, { record: number; id: number }[]> = new Map();
   #appended = 0;
   #isSyncedByDefault = true;
@@ -52,7 +52,7 @@ export class SpecLog {
     if (start?.kind === "restart") this.#isSyncedByDefault = start.durability === "each";
   }
 
-  /** Adds a command. Returns false if the specification doesn't have it, or if it changes nothing. */
+  /** Adds a command. Returns false if the specification does not model it, or if it has no effect. */
   learn({ index, command, isDone }: Learnt): boolean {
     if (!isDone || partitionOf(command) !== this.#partition) return false;
     if (command.kind === "trimPartition") this.#firstRetained = command.firstSegment;
@@ -64,10 +64,10 @@ export class SpecLog {
       const { durability, firstSegment, partitions: [first] } = command;
       const { leader, replicas } = first!;
       if (firstSegment !== 1) {
-        throw new UntranslatableError("the topic takes a deleted one's name");
+        throw new UntranslatableError("the topic reuses a deleted topic's name");
       }
       const isSynced = durability === null ? this.#isSyncedByDefault : durability === "each";
-      if (!isSynced) throw new UntranslatableError("the topic is not synced");
+      if (!isSynced) throw new UntranslatableError("the topic does not use fsync");
       this.commands.push({ ...rest, op: "open", segment: 0, leader, replicas });
       return true;
     }
@@ -89,21 +89,21 @@ export class SpecLog {
   #mustBeSpecs(segment: number, next: { leader: number; replicas: readonly number[] }): void {
     const opening = this.#opening(segment)!;
     if (next.replicas.length !== opening.replicas.length) {
-      throw new UntranslatableError("the next segment is held by another number of nodes");
+      throw new UntranslatableError("the replication factor changes");
     }
     if (next.leader === opening.leader && next.replicas.length > 1) {
       throw new UntranslatableError("the same node leads the next segment");
     }
   }
 
-  /** The command that opened a segment. */
+  /** Returns the command that opened a segment. */
   #opening(segment: number): MetaCommand | undefined {
     return this.commands.find(({ op, segment: sealed }) =>
       op !== "begin" && sealed === segment - 1
     );
   }
 
-  /** The open segment after `known` commands. */
+  /** Returns the open segment after the given number of commands. */
   openAt(known: number): number {
     return 1 + this.commands.slice(0, known).filter(({ op }) => op === "seal").length;
   }
@@ -112,12 +112,12 @@ export class SpecLog {
     return segment < this.openAt(known);
   }
 
-  /** The sealed length of a segment. 0: no seal was committed. */
+  /** Returns a segment's sealed length, or 0 if no seal has committed. */
   lengthOf(segment: number): number {
     return this.commands.find(({ op, segment: s }) => op === "seal" && s === segment)?.length ?? 0;
   }
 
-  /** The segment that a node leads after `known` commands: open, and not being sealed. 0: none. */
+  /** Returns the open, non-sealing segment that a node leads after the given number of commands, or 0. */
   ledBy(node: number, known: number): number {
     const open = this.openAt(known);
     const isSealing = this.commands[known - 1]?.op === "begin";
@@ -139,7 +139,7 @@ export class SpecLog {
   append(segment: number, position: number, records: readonly number[]): void {
     const known = this.#records.get(segment) ?? [];
     this.#records.set(segment, known);
-    if (position !== known.length) throw new UntranslatableError("a position is written again");
+    if (position !== known.length) throw new UntranslatableError("a position is overwritten");
     for (const record of records) known.push({ record, id: record > 0 ? ++this.#appended : 0 });
   }
 
@@ -149,7 +149,7 @@ export class SpecLog {
     if (known && known.length > length) known.length = length;
   }
 
-  /** The numbers of entries from an offset on. 0: another entry was written there. */
+  /** Returns the numbers of the messages from an offset on. 0 marks a message that differs from the written one. */
   entriesOf(segment: number, offset: number, records: readonly number[]): number[] {
     const entries = (this.#records.get(segment) ?? []).filter(({ id }) => id > 0);
     return records.map((record, i) => {
@@ -158,7 +158,7 @@ export class SpecLog {
     });
   }
 
-  /** The next segment in the seal that will be committed, if the seal is of this kind. */
+  /** Returns the next segment's placement from the seal that will commit, if that seal is of this kind. */
   sealOf(segment: number, by: "leader" | "failover"): NextSegment {
     for (const event of this.#events) {
       if (event.kind !== "learn" || !event.isDone) continue;
@@ -172,7 +172,7 @@ export class SpecLog {
   }
 }
 
-/** The partition that a command is about. A topic's first partition has the topic's name. */
+/** Returns the partition that a command refers to. A topic's first partition has the topic's name. */
 function partitionOf(command: Command): string | null {
   if ("partition" in command) return command.partition;
   return "topic" in command ? command.topic : null;

@@ -4,27 +4,27 @@
  * @module
  */
 
-/** An action, by its name in the specification or in the module that `trace_module.ts` writes. */
+/** The name of an action in the specification or in the module that `trace_module.ts` generates. */
 export type ActionName =
   | "RefreshLease"
   | "OpenWriter"
-  | "AppendEntry"
-  | "Take"
-  | "DoNotWait"
+  | "AppendMessage"
+  | "Consume"
+  | "TimeOutGet"
   | "Close"
   | "ReplicaAppend"
-  | "TakeBack"
+  | "RollBack"
   | "Acknowledge"
   | "Sync"
   | "Commit"
-  | "TakeCount"
+  | "ProposeRollover"
   | "CommitBegin"
   | "CommitSeal"
   | "Learn"
   | "StartRecovery"
-  | "GiveUp"
+  | "AbortRecovery"
   | "Fence"
-  | "AnswerFence"
+  | "HandleFence"
   | "Decide"
   | "CopyTail"
   | "ProposeSeal"
@@ -38,23 +38,23 @@ export interface SpecStep {
   action: ActionName;
   /** The node that takes the step. */
   node: number;
-  /** Another node in the step: the one that answers, gets a copy, or leads the next segment. */
+  /** The other node involved: the one that responds, receives a copy, or leads the next segment. */
   other: number;
   segment: number;
-  /** The expected length, count or cursor, or the number of known commands. */
+  /** The expected length, count or cursor, or the number of applied commands. */
   to: number;
   /** The replica set of the next segment. */
   set: readonly number[];
-  /** `Crash`: the length of each segment's log after it, from segment 1 on. `Read`: the returned entries. */
+  /** For `Crash`, each segment's log length afterwards, starting at segment 1. For `Read`, the returned messages. */
   list: readonly number[];
 }
 
-/** Makes a step from the fields that it uses. */
+/** Creates a step, with defaults for the unused fields. */
 export function stepOf(action: ActionName, parts: Partial<Omit<SpecStep, "action">>): SpecStep {
   return { action, node: 0, other: 0, segment: 0, to: 0, set: [], list: [], ...parts };
 }
 
-/** A trace in the specification's form. */
+/** A trace in the specification's representation. */
 export interface SpecTrace {
   nodes: readonly number[];
   firstLeader: number;
@@ -62,6 +62,6 @@ export interface SpecTrace {
   firstReplicas: readonly number[];
   segments: number;
   steps: SpecStep[];
-  /** Why the translation ended before the last event. `null`: it didn't. */
+  /** The reason why the translation stopped before the last event, or `null` if it is complete. */
   end: string | null;
 }

@@ -1,13 +1,13 @@
 /**
  * Translates the trace events of one partition to steps of `spec/Walrus.tla`:
  *
- * - a batch is one step for each record;
- * - a metadata command is committed when the first node applies it;
- * - an answer to a fence arrives when it is given;
- * - changes to sealed segments by repair and retention are left out.
+ * - A batch becomes one step per record.
+ * - A metadata command commits when the first node applies it.
+ * - A fence response arrives as soon as it is sent.
+ * - Changes to sealed segments by repair and retention are omitted.
  *
- * The translation ends before the first event that the specification doesn't have (an uncertain replica, a deleted
- * partition).
+ * The translation stops before the first event that the specification does not model, such as an uncertain replica or a
+ * deleted partition.
  *
  * @module
  */
@@ -16,26 +16,26 @@ import type { TraceEvent } from "../../../../server/replication/segment/mod.ts";
 import { type MetaCommand, SpecLog, UntranslatableError } from "./spec_log.ts";
 import { type ActionName, type SpecStep, type SpecTrace, stepOf } from "./spec_step.ts";
 
-/** An event of one kind. */
+/** A trace event of the given kind. */
 type EventOf<K extends TraceEvent["kind"]> = Extract<TraceEvent, { kind: K }>;
 
 interface NodeState {
   isUp: boolean;
   incarnation: string;
-  /** How many metadata commands it knows. */
-  known: number;
-  /** The segment that it may append to. 0: none. */
+  /** Number of metadata commands that the node has applied. */
+  applied: number;
+  /** The segment for which the node holds a lease, or 0. */
   lease: number;
   recovering: number;
-  heard: Set<number>;
+  responders: Set<number>;
   asked: Set<number>;
   /** The length of each segment's replica. */
   lengths: Map<number, number>;
   /** Segments with copied records that were not synced yet. */
   copying: Set<number>;
-  /** Lengths that were copied because the sender knew the seal. The node catches up when it knows the seal, too. */
+  /** Lengths copied from a sender that had applied the seal. The node catches up once it applies the seal too. */
   late: Map<number, number>;
-  /** Segments whose replica repair deletes. They are not translated any more. */
+  /** Segments whose replica is being deleted by repair. Their events are no longer translated. */
   gone: Set<number>;
 }
 
@@ -44,8 +44,8 @@ export interface TranslateOptions {
   partition: string;
   stepsMax: number;
   /**
-   * Whether a restarted process knows only the metadata on its disk, and learns the rest. Otherwise it knows
-   * everything.
+   * Whether a restarted process starts from the metadata on its disk and applies the remainder. Otherwise it starts
+   * with the current metadata.
    */
   restartsKnowLess?: boolean;
 }
@@ -149,7 +149,7 @@ class Translator {
       case "handleFence":
         return this.#answer(event, at);
       case "decide":
-        must(this.#node(node).recovering === segment, "a failover was not seen to begin");
+        must(this.#node(node).recovering === segment, "the recovery has no start event");
         this.#node(node).asked = new Set(event.answers.map((answer) => answer.node));
         return this.#push("Decide", { node, segment, to: event.length });
       case "proposeSeal": {
@@ -172,10 +172,10 @@ class Translator {
       node = {
         isUp: true,
         incarnation: this.#incarnations.get(id) ?? "",
-        known: 1,
+        applied: 1,
         lease: 0,
         recovering: 0,
-        heard: new Set(),
+        responders: new Set(),
         asked: new Set(),
         lengths: new Map(),
         copying: new Set(),
@@ -207,15 +207,15 @@ class Translator {
       else this.#push("CommitSeal", { segment, other, set, to });
     }
     const state = this.#node(node);
-    if (state.known > at) return; // known since its restart
-    must(state.known === at, "a node learns out of turn");
+    if (state.applied > at) return; // already applied at the restart
+    must(state.applied === at, "a node applies a command out of order");
     this.#know(node, command);
   }
 
   #know(node: number, command: MetaCommand): void {
     const state = this.#node(node);
     this.#push("Learn", { node, segment: command.segment });
-    state.known++;
+    state.applied++;
     if (command.op !== "seal") return;
     const { segment } = command;
     knowSeal(state, command);
@@ -229,17 +229,17 @@ class Translator {
     }
   }
 
-  /** Learns commands from a snapshot. */
+  /** Applies the commands in a snapshot. */
   #learnUpTo(node: number, index: number): void {
     const state = this.#node(node);
-    for (const command of this.#log.commands.slice(state.known)) {
+    for (const command of this.#log.commands.slice(state.applied)) {
       if (command.index <= index) this.#know(node, command);
     }
   }
 
   #refreshLease({ node, isHeld }: EventOf<"refreshLease">): void {
     const state = this.#node(node);
-    const segment = isHeld ? this.#log.ledBy(node, state.known) : 0;
+    const segment = isHeld ? this.#log.ledBy(node, state.applied) : 0;
     if (segment === state.lease) return;
     state.lease = segment;
     this.#push("RefreshLease", { node, segment });
@@ -248,36 +248,36 @@ class Translator {
   #openWriter({ node, segment, length }: EventOf<"openWriter">): void {
     this.#push("OpenWriter", { node, segment });
     if (length === 0) return;
-    // The only replica resumes, which commits everything that it holds.
-    must(length === this.#length(node, segment), "a writer holds something else");
+    // A single replica resumes, which commits all its records.
+    must(length === this.#length(node, segment), "unexpected log length on a writer");
     this.#push("Sync", { node, segment, to: length });
     this.#commit({ node, segment, length });
   }
 
   #append({ node, segment, position, records }: EventOf<"append">): void {
-    must(position === this.#length(node, segment), "a writer appends somewhere else");
+    must(position === this.#length(node, segment), "unexpected append position on a writer");
     this.#log.append(segment, position, records);
     for (const [i, record] of records.entries()) {
       const to = position + i + 1;
-      if (record > 0) this.#push("AppendEntry", { node, segment, to });
+      if (record > 0) this.#push("AppendMessage", { node, segment, to });
       else this.#move({ node, segment, position: to }, -record - 1);
       this.#node(node).lengths.set(segment, to);
     }
   }
 
-  /** If the move before this one is not committed, its client was told that the outcome is unknown. */
+  /** If the previous move is not committed, its GET has timed out with an unknown outcome. */
   #move(
     { node, segment, position }: { node: number; segment: number; position: number },
     to: number,
   ): void {
     const before = this.#moves.get(segment) ?? 0;
-    if (before > (this.#committed.get(segment) ?? 0)) this.#push("DoNotWait", { node, segment });
-    this.#push("Take", { node, segment, to });
+    if (before > (this.#committed.get(segment) ?? 0)) this.#push("TimeOutGet", { node, segment });
+    this.#push("Consume", { node, segment, to });
     this.#moves.set(segment, position);
   }
 
   #replicaAppend({ node, segment, position, records }: EventOf<"replicaAppend">): void {
-    must(position === this.#length(node, segment), "a replica appends somewhere else");
+    must(position === this.#length(node, segment), "unexpected append position on a replica");
     for (let to = position + 1; to <= position + records.length; to++) {
       this.#push("ReplicaAppend", { node, segment, to });
       this.#node(node).lengths.set(segment, to);
@@ -290,8 +290,8 @@ class Translator {
     const isRepair = state.gone.has(segment) || !this.#log.holds(node, segment);
     if (isRepair) return;
     state.copying.add(segment);
-    if (this.#log.isSealedAt(segment, state.known)) {
-      must(position === this.#length(node, segment), "a replica appends somewhere else");
+    if (this.#log.isSealedAt(segment, state.applied)) {
+      must(position === this.#length(node, segment), "unexpected append position on a replica");
       return this.#catchUp(node, segment, position + records.length);
     }
     const recoverer = [...this.#nodes].find(([, other]) =>
@@ -301,8 +301,8 @@ class Translator {
     if (recoverer === undefined && this.#log.lengthOf(segment) >= to) {
       return void state.late.set(segment, to);
     }
-    must(recoverer !== undefined, "no failover asked for this copy");
-    must(position === this.#length(node, segment), "a replica appends somewhere else");
+    must(recoverer !== undefined, "no recovery requested this copy");
+    must(position === this.#length(node, segment), "unexpected append position on a replica");
     this.#push("CopyTail", { node: recoverer![0], other: node, segment, to });
     state.lengths.set(segment, to);
   }
@@ -311,7 +311,7 @@ class Translator {
     if (length >= this.#length(node, segment)) return;
     this.#node(node).lengths.set(segment, length);
     if (this.#log.isAlone(segment)) this.#log.truncate(segment, length);
-    this.#push("TakeBack", { node, segment, to: length });
+    this.#push("RollBack", { node, segment, to: length });
   }
 
   #sync({ node, segment, length }: EventOf<"sync">): void {
@@ -328,7 +328,7 @@ class Translator {
     }
   }
 
-  /** Translates a read, unless it is from a replica that the specification doesn't have. */
+  /** Translates a read, unless the specification does not model its replica. */
   #read({ node, segment, offset, records }: EventOf<"read">): void {
     const state = this.#node(node);
     if (state.gone.has(segment) || !this.#log.holds(node, segment)) return;
@@ -339,36 +339,41 @@ class Translator {
   #takeCount({ node, segment, count }: EventOf<"takeCount">): void {
     if (this.#counted.has(segment)) return;
     this.#counted.add(segment);
-    this.#push("TakeCount", { node, segment, ...this.#log.sealOf(segment, "leader"), to: count });
+    this.#push("ProposeRollover", {
+      node,
+      segment,
+      ...this.#log.sealOf(segment, "leader"),
+      to: count,
+    });
   }
 
   #startRecovery(node: number, segment: number): void {
     const state = this.#node(node);
-    if (this.#log.openAt(state.known) !== segment) return; // too late: it is sealed
-    if (state.recovering !== 0) this.#push("GiveUp", { node, segment });
+    if (this.#log.openAt(state.applied) !== segment) return; // the segment is already sealed
+    if (state.recovering !== 0) this.#push("AbortRecovery", { node, segment });
     state.recovering = segment;
-    state.heard = new Set();
+    state.responders = new Set();
     state.asked = new Set();
     this.#push("StartRecovery", { node, segment });
   }
 
-  /** The answer goes to the node that decides with it, if there is one. */
+  /** Delivers the response to the node that uses it in its decision, if there is one. */
   #answer(event: EventOf<"handleFence">, at: number): void {
     const { node, segment, length, isCertain } = event;
     must(isCertain, "a replica is uncertain");
-    must(length === this.#length(node, segment), "a replica answers less than it holds");
+    must(length === this.#length(node, segment), "a replica reports fewer records than it has");
     const decision = this.#events.slice(at).find((later) =>
       later.kind === "decide" && later.partition === event.partition && later.segment === segment &&
       later.answers.some((answer) => answer.node === node && answer.length === length)
     );
     if (decision === undefined) return;
     const recoverer = this.#node(decision.node);
-    if (recoverer.recovering !== segment || recoverer.heard.has(node)) return;
-    recoverer.heard.add(node);
-    this.#push("AnswerFence", { node: decision.node, other: node, segment, to: length });
+    if (recoverer.recovering !== segment || recoverer.responders.has(node)) return;
+    recoverer.responders.add(node);
+    this.#push("HandleFence", { node: decision.node, other: node, segment, to: length });
   }
 
-  /** A process that doesn't know yet whether it is uncertain does nothing. To the others it seems slow. */
+  /** A process takes no steps until it has determined its uncertain segments. To other nodes, it appears slow. */
   #mustBeCertain(event: EventOf<"remember"> | EventOf<"ready">): void {
     const open = this.#log.openAt(this.#log.commands.length);
     const isOpen = ({ partition, segment }: { partition: string; segment: number }) =>
@@ -394,10 +399,10 @@ class Translator {
       if (!isFollowed || isTrimmed) return length;
       const left = log?.length ?? 0;
       must(
-        left <= length || this.#log.isSealedAt(segment, state.known),
-        "what was taken back is there again",
+        left <= length || this.#log.isSealedAt(segment, state.applied),
+        "rolled-back records reappeared",
       );
-      must(left >= length || !state.copying.has(segment), "a crash takes what was just copied");
+      must(left >= length || !state.copying.has(segment), "a crash lost copied records");
       return Math.min(length, left);
     });
     for (const [i, length] of list.entries()) {
@@ -411,20 +416,20 @@ class Translator {
   #restart({ node: id, incarnation }: EventOf<"restart">, at: number): void {
     const state = this.#node(id);
     if (state.incarnation === "") {
-      // Its first process. In a merged trace, other nodes may have created the partition before.
+      // The node's first process. In a merged trace, other nodes may have created the partition earlier.
       state.incarnation = incarnation;
       if (state.isUp) return;
     }
     must(state.incarnation === incarnation, "a disk is lost");
-    // A killed process has no event for its end.
+    // A killed process emits no crash event.
     this.#crash(id, at);
     state.isUp = true;
     const { commands } = this.#log;
-    state.known = this.#options.restartsKnowLess ? 1 : commands.length;
-    for (const command of commands.slice(0, state.known)) {
+    state.applied = this.#options.restartsKnowLess ? 1 : commands.length;
+    for (const command of commands.slice(0, state.applied)) {
       if (command.op === "seal") knowSeal(state, command);
     }
-    this.#push("Restart", { node: id, to: state.known });
+    this.#push("Restart", { node: id, to: state.applied });
   }
 }
 

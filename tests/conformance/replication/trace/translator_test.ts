@@ -14,7 +14,7 @@ import {
   restarted,
   rollover,
   sealing,
-} from "../scenes.ts";
+} from "../fixtures.ts";
 import { configurationOf, moduleOf } from "./trace_module.ts";
 import { translate } from "./translator.ts";
 
@@ -26,12 +26,12 @@ function actionsOf(events: Parameters<typeof translate>[0]): string[] {
   return steps.map(({ action, node, to }) => `${action} ${node} ${to}`);
 }
 
-Deno.test("translate() turns a batch into one step per entry, and a rollover into the specification's steps", () => {
+Deno.test("translate() turns a batch into one step per message, and a rollover into the specification's steps", () => {
   assert.deepEqual(actionsOf([...cluster(), ...put(0, [11, 12], [2]), ...rollover(2)]), [
     "RefreshLease 1 0",
     "OpenWriter 1 0",
-    "AppendEntry 1 1",
-    "AppendEntry 1 2",
+    "AppendMessage 1 1",
+    "AppendMessage 1 2",
     "ReplicaAppend 2 1",
     "ReplicaAppend 2 2",
     "Acknowledge 1 2",
@@ -39,7 +39,7 @@ Deno.test("translate() turns a batch into one step per entry, and a rollover int
     "Commit 1 1",
     "Commit 1 2",
     "Close 1 0",
-    "TakeCount 1 2",
+    "ProposeRollover 1 2",
     "CommitSeal 0 2",
     "Learn 1 0",
     "Learn 2 0",
@@ -47,7 +47,7 @@ Deno.test("translate() turns a batch into one step per entry, and a rollover int
   ]);
 });
 
-Deno.test("translate() gives a failover the answers that it decides with, and a restarted node all metadata", () => {
+Deno.test("translate() delivers the fence responses that a recovery uses, and all metadata to a restarted node", () => {
   const events = [
     ...cluster(),
     ...put(0, [11], [2]),
@@ -71,9 +71,9 @@ Deno.test("translate() gives a failover the answers that it decides with, and a 
     "Learn 2 0",
     "Learn 3 0",
     "Fence 2 0",
-    "AnswerFence 2 1",
+    "HandleFence 2 1",
     "Fence 3 0",
-    "AnswerFence 2 0",
+    "HandleFence 2 0",
     "Decide 2 1",
     "CopyTail 2 1",
     "Sync 3 1",
@@ -85,7 +85,7 @@ Deno.test("translate() gives a failover the answers that it decides with, and a 
   ]);
 });
 
-Deno.test("translate() lets a restarted node learn metadata again, if the specification has this", () => {
+Deno.test("translate() lets a restarted node reapply metadata if the specification models that", () => {
   const events = [
     ...cluster(),
     ...put(0, [11], [2]),
@@ -101,7 +101,7 @@ Deno.test("translate() lets a restarted node learn metadata again, if the specif
   assert.deepEqual(last(false), ["Crash 3 0", "Restart 3 2"]);
 });
 
-Deno.test("translate() lists the entries that a read returned, and 0 for one that was never written", () => {
+Deno.test("translate() lists the messages that a read returned, and 0 for one that was never written", () => {
   const read = (records: number[]) => on(2, "read", { offset: 1, known: 3, records });
   const before = [...cluster(), ...put(0, [11]), ...put(1, [-2]), ...put(2, [12, 13])];
   const listOf = (records: number[]) =>
@@ -111,7 +111,7 @@ Deno.test("translate() lists the entries that a read returned, and 0 for one tha
   assert.deepEqual(listOf([12, 14]).list, [2, 0]);
 });
 
-Deno.test("translate() takes back records that a full disk rejects, and leaves out the repair of sealed segments", () => {
+Deno.test("translate() rolls back records that a full disk rejects, and omits the repair of sealed segments", () => {
   const events = [
     ...cluster(),
     ...put(0, [11], [2]),
@@ -131,11 +131,11 @@ Deno.test("translate() takes back records that a full disk rejects, and leaves o
     on(2, "sync", { length: 1 }),
   ];
   const steps = actionsOf(events);
-  assert.ok(steps.includes("TakeBack 3 0"), steps.join());
+  assert.ok(steps.includes("RollBack 3 0"), steps.join());
   assert.equal(steps.at(-1), "Learn 3 0");
 });
 
-Deno.test("translate() ends before the first event that the specification doesn't have, and says why", () => {
+Deno.test("translate() stops before the first unmodeled event, and reports the reason", () => {
   const deletion = { kind: "deleteTopic", topic: "t", topicEpoch: 1 } as const;
   const events = [...cluster(), ...put(0, [11]), ...learn(5, deletion), ...put(1, [12])];
   const { steps, end } = translate(events, OPTIONS);
@@ -145,7 +145,7 @@ Deno.test("translate() ends before the first event that the specification doesn'
 
 Deno.test("moduleOf() and configurationOf() contain every node, and each step once", () => {
   const trace = translate([...cluster(), ...put(0, [11])], OPTIONS);
-  const spec = "\n  TakeAtOnce, \\* so many\nhistoryVars == <<acked, taking,\n  crashes, wipes>>\n";
+  const spec = "\n  MaxGetSize, \\* a bound\nhistoryVars == <<acked, taking,\n  crashes, wipes>>\n";
   const text = moduleOf(trace, spec);
   assert.equal(text.split("[a |->").length - 1, trace.steps.length);
   assert.match(text, /\[a \|-> "Commit", n \|-> n1, other \|-> 0, s \|-> 1, to \|-> 1/);
@@ -153,5 +153,5 @@ Deno.test("moduleOf() and configurationOf() contain every node, and each step on
   const configuration = configurationOf(trace, spec);
   assert.match(configuration, /Nodes = \{n1, n2, n3\}/);
   assert.match(configuration, /MaxSegments = 2\n/);
-  assert.match(configuration, /TakeAtOnce = \d+\n {2}MaxCrashes/);
+  assert.match(configuration, /MaxGetSize = \d+\n {2}MaxCrashes/);
 });

@@ -1,0 +1,130 @@
+/**
+ * Reserves memory for messages that exceed a read's size limit. Such a message is always read completely, and its size
+ * is known only afterwards. If no memory is available, the reader discards the result, waits, and reads again.
+ *
+ * @module
+ */
+
+import {
+  type MemoryPool,
+  READ_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  type Reservation,
+} from "../common/mod.ts";
+import type { Entries } from "../replication/mod.ts";
+import type { ClientConnection } from "./client_connection.ts";
+
+/** A read that may return a large message. */
+export interface LargeRead<Result> {
+  /** @param isRetry Whether memory is already reserved. If so, the read must not wait for new messages. */
+  readonly read: (isRetry: boolean) => Promise<Result>;
+  /** Returns the memory to reserve for a result, in bytes, or 0 if the result is small. */
+  readonly bytesOf: (result: Result) => number;
+  /** Rolls back a read whose result is discarded. */
+  readonly discard: (result: Result) => void;
+  /** Maximum time to wait for memory, in milliseconds. */
+  readonly timeoutMs: number;
+}
+
+/** Reserves memory for the large messages of one connection. The connection reads one at a time. */
+export class LargeMessages {
+  readonly #pool: MemoryPool;
+  readonly #connection: ClientConnection;
+  /** Size of the last result if it was large, else 0. It is the estimate for the next result. */
+  #lastBytes = 0;
+
+  constructor(pool: MemoryPool, connection: ClientConnection) {
+    this.#pool = pool;
+    this.#connection = connection;
+  }
+
+  /**
+   * Reads stored records. Their `release` function also releases the reservation.
+   *
+   * @throws {UnavailableError} if the reservation times out.
+   */
+  read<Found extends Entries>(read: () => Promise<Found>): Promise<Found> {
+    const retry = async () => {
+      const bytes = this.#lastBytes;
+      this.#lastBytes = 0; // after a timeout, the next call measures its own result
+      const large = { read, bytesOf: largeBytesOf, discard, timeoutMs: REQUEST_TIMEOUT_MS };
+      const { reservation, result } = await this.retry(large, bytes);
+      this.#lastBytes = reservation?.bytes ?? 0;
+      return withReservation(result, reservation);
+    };
+    if (this.#lastBytes > 0) return retry();
+    return read().then((found) => {
+      if (largeBytesOf(found) === 0) return found;
+      this.#lastBytes = largeBytesOf(found);
+      return this.tryAdmit(found) ?? retry();
+    });
+  }
+
+  /** Reserves memory for `found` without waiting. If none is available, releases the records and returns `null`. */
+  tryAdmit<Found extends Entries>(found: Found): Found | null {
+    if (largeBytesOf(found) === 0) return found;
+    const reservation = this.tryReserve(largeBytesOf(found));
+    if (reservation !== null) return withReservation(found, reservation);
+    discard(found);
+    return null;
+  }
+
+  /** Returns `null` if the caller would have to wait. */
+  tryReserve(bytes: number): Reservation | null {
+    return this.#pool.tryReserve(bytes, this.#connection.user, this.#connection.holder());
+  }
+
+  /**
+   * Waits for `bytes` of memory and reads again. The reservation is `null` if the new result is small.
+   *
+   * @throws {UnavailableError} if the reservation times out.
+   */
+  async retry<Result>(
+    large: LargeRead<Result>,
+    bytes: number,
+  ): Promise<{ result: Result; reservation: Reservation | null }> {
+    for (let neededBytes = bytes;;) {
+      const held = await this.#connection.reserve(this.#pool, neededBytes, large.timeoutMs);
+      // A separate function, so that a discarded result isn't retained during the next wait.
+      const outcome = await this.#readWith(large, held);
+      if (typeof outcome !== "number") return outcome;
+      neededBytes = outcome;
+    }
+  }
+
+  /** Reads with a reservation. If the result doesn't fit, discards it and returns its size. */
+  async #readWith<Result>(large: LargeRead<Result>, held: Reservation) {
+    const result = await large.read(true).catch((error) => {
+      held.release();
+      throw error;
+    });
+    const bytes = large.bytesOf(result);
+    if (bytes > 0 && bytes <= held.bytes) {
+      held.resize(bytes);
+      return { result, reservation: held };
+    }
+    held.release();
+    if (bytes === 0) return { result, reservation: null };
+    const reservation = this.tryReserve(bytes);
+    if (reservation !== null) return { result, reservation };
+    large.discard(result);
+    return bytes;
+  }
+}
+
+function largeBytesOf({ bytes }: Entries): number {
+  return bytes.length > READ_BYTES_MAX ? bytes.length : 0;
+}
+
+function discard(found: Entries): void {
+  found.release?.();
+}
+
+function withReservation<Found extends Entries>(found: Found, held: Reservation | null): Found {
+  if (held === null) return found;
+  const release = () => {
+    found.release?.();
+    held.release();
+  };
+  return { ...found, release };
+}

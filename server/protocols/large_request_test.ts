@@ -1,0 +1,56 @@
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import assert from "node:assert/strict";
+import { MemoryPool } from "../common/mod.ts";
+import { idleConnection, testBudgets } from "../../tests/helpers/protocols/mod.ts";
+import { RealClock } from "../../world/real/mod.ts";
+import { LargeRequest } from "./mod.ts";
+
+const POOL_BYTES = 1e8;
+const UNLIMITED = { awaitQuota: () => Promise.resolve(), connection: idleConnection() };
+const budgetsWith = (largeRequests: MemoryPool) => testBudgets(new RealClock(), { largeRequests });
+
+Deno.test("LargeRequest waits until other large requests are handled, but doesn't block small ones", async () => {
+  const pool = new MemoryPool(POOL_BYTES, new RealClock());
+  const [first, second] = [
+    new LargeRequest(budgetsWith(pool), UNLIMITED),
+    new LargeRequest(budgetsWith(pool), UNLIMITED),
+  ];
+  await first.begin(2 * POOL_BYTES, 0);
+  assert.equal(first.begin(2 * POOL_BYTES, 0), undefined, "it has its room");
+  assert.equal(second.begin(1000, 0), undefined);
+  assert.equal(second.arrived(), null);
+  let isIn = false;
+  const waiting = second.begin(2e6, 0)!.then(() => isIn = true);
+  const onHandled = first.arrived()!;
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.ok(!isIn, "the first one has arrived, and isn't handled yet");
+  onHandled();
+  await waiting;
+  second.arrived()!();
+  assert.equal(pool.usedBytes, 0, "all room is back");
+});
+
+Deno.test("LargeRequest reserves no memory while its user is over quota", async () => {
+  const pool = new MemoryPool(POOL_BYTES, new RealClock());
+  const quota = Promise.withResolvers<void>();
+  const limited = new LargeRequest(budgetsWith(pool), {
+    ...UNLIMITED,
+    awaitQuota: () => quota.promise,
+  });
+  const begun = limited.begin(POOL_BYTES, 0);
+  const other = new LargeRequest(budgetsWith(pool), UNLIMITED);
+  await other.begin(POOL_BYTES, 0);
+  quota.resolve();
+  other.arrived()!();
+  await begun;
+  limited.arrived()!();
+});
+
+Deno.test("LargeRequest limits the number of reads per event loop turn", async () => {
+  const clock = new SimClock();
+  const request = new LargeRequest(testBudgets(clock), UNLIMITED);
+  await request.begin(2e6, 0);
+  const reads = Array.from({ length: 10 }, () => request.begin(2e6, 0));
+  assert.equal(reads.filter((read) => read === undefined).length, 3);
+  await clock.settle(Promise.all(reads));
+});

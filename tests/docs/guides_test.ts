@@ -1,0 +1,32 @@
+import { blocksOfPages, runBlocks, whyNoDocs } from "./doc_run.ts";
+import { GUIDE_SESSIONS } from "./sessions.ts";
+
+/** Returns the output of a program, or `null` if it isn't installed. */
+async function outputOf(program: string, ...args: string[]): Promise<string | null> {
+  try {
+    const { stdout, success } = await new Deno.Command(program, { args }).output();
+    return success ? new TextDecoder().decode(stdout).trim() : null;
+  } catch {
+    return null;
+  }
+}
+
+const found: Record<string, string | null> = {
+  curl: await outputOf("curl", "--version"),
+  python3: await outputOf("python3", "--version"),
+  // The script has its own home directory. Without this cache, Go would recompile its standard library.
+  go: await outputOf("go", "env", "GOCACHE"),
+};
+const noDocs = await whyNoDocs();
+
+for (const { pages, needs = [] } of GUIDE_SESSIONS) {
+  const name = pages.join(", ");
+  const lacking = needs.find((program) => found[program] === null);
+  const missing = noDocs ?? (lacking === undefined ? null : `${lacking} is not installed`);
+  const environment = { GOCACHE: found.go ?? "" };
+  Deno.test({
+    name: missing === null ? `All commands in ${name} work` : `${name} (skipped: ${missing})`,
+    ignore: missing !== null,
+    fn: async () => await runBlocks(await blocksOfPages(pages), { executable: null, environment }),
+  });
+}
