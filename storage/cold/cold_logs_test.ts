@@ -285,7 +285,7 @@ Deno.test("A log that is cut while its cold record is written stays in the check
   const bench = await Bench.withCold("a");
   await bench.append("b", 7);
   bench.beforeColdWrite = () => bench.log("b").truncateTail(2);
-  await bench.freeze("b");
+  await assert.doesNotReject(bench.freeze("b"));
   bench.texts.get("b")!.length = 2;
   await bench.mustRestart();
 });

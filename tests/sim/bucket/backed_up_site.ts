@@ -9,7 +9,6 @@ import { Buffer } from "node:buffer";
 import {
   listRestorePoints,
   parseRestorePointName,
-  parseSegmentObjectName,
   readRestorePoint,
 } from "../../../server/features/backup/mod.ts";
 import { RestoreError } from "../../../server/features/backup/restore/mod.ts";
@@ -92,6 +91,7 @@ export class BackedUpSite extends Site {
     this.transcript.add("bucket", `${name} vanishes`);
     this.bucket.objects.delete(name);
     this.changes.push({ name, object: undefined, isVanished: true });
+    this.history.watchObject(name);
   }
 
   /** Replaces or deletes an object. Unlike after {@link vanish}, restores must still be whole. */
@@ -142,14 +142,9 @@ export class BackedUpSite extends Site {
 
   /** Waits until the objects that have vanished are back, unless their segments are gone. */
   awaitUploadedAgain(): Promise<void> {
-    const { bucket, changes, history: { truth } } = this;
-    const names = changes.filter(({ isVanished }) => isVanished).map(({ name }) => name);
-    const isMissing = (name: string) =>
-      !bucket.objects.has(name) && !truth.state.isGone(parseSegmentObjectName(name)!);
-    return this.until(
-      () => `${names.filter(isMissing)} is uploaded again`,
-      () => !names.some(isMissing),
-    );
+    const { bucket, history } = this;
+    const missing = () => [...history.neededObjects].filter((name) => !bucket.objects.has(name));
+    return this.until(() => `${missing()} is uploaded again`, () => missing().length === 0);
   }
 
   /** Reads this cluster itself: also what has left its disks must be there. */

@@ -13,6 +13,7 @@ import {
   logStartOffsetOf,
   type MetadataState,
 } from "../../../server/metadata/mod.ts";
+import { parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
 import { DELIVER_AFTER } from "../../../server/features/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
@@ -73,6 +74,8 @@ export class BucketHistory {
   /** When the acknowledgement of each job was answered, by its offset. */
   readonly finishedMs: Map<number, number> = new Map();
   readonly catalogs: Catalog[] = [];
+  /** The watched segment objects that are not obsolete. See {@link watchObject}. */
+  readonly neededObjects: Set<string> = new Set();
   /** See `GroundTruthOptions.onCommand`. */
   onCommand: (command: Command) => void = () => {};
   /** By `partition segment`: what its writer has appended, by offset in the segment. Markers are missing. */
@@ -126,10 +129,27 @@ export class BucketHistory {
     return this.sent[Number(DECODER.decode(headers[0]?.value ?? undefined) || NaN)];
   }
 
+  /**
+   * Keeps a segment object in {@link neededObjects} until its segment is obsolete. A check at the end would miss an empty
+   * segment that was dropped before a fold, because metadata doesn't list the segments of a folded range.
+   */
+  watchObject(name: string): void {
+    this.neededObjects.add(name);
+    this.#dropObsoleteObjects();
+  }
+
+  #dropObsoleteObjects(): void {
+    for (const name of this.neededObjects) {
+      const id = parseSegmentObjectName(name);
+      if (id === null || this.truth.state.isGone(id)) this.neededObjects.delete(name);
+    }
+  }
+
   onEvent(event: TraceEvent): void {
     this.truth.onEvent(event);
     if (event.kind !== "learn" || event.index <= this.#index) return;
     this.#index = event.index;
+    this.#dropObsoleteObjects();
     const { state } = this.truth;
     const firstOffsets = new Map(
       state.partitions.values().map((each) => [
