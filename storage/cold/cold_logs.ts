@@ -63,7 +63,8 @@ export class ColdLogs implements ColdStorage {
   /** Sealed logs that are not cold yet. */
   readonly #sealed = new Set<LogState>();
   /** Logs with a record in the list. A deleted log remains here while its record is being read. */
-  readonly #cold = new Set<LogState>();
+  #cold: (LogState | undefined)[] = []; // Indexed by ordinal. A set would use four times the memory.
+  #count = 0;
   /** Total size of the records of `#cold`, in bytes. */
   #liveBytes = 0;
   /** See `ColdListImage.live`. Allocated with spare capacity. */
@@ -88,7 +89,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   get count(): number {
-    return this.#cold.size;
+    return this.#count;
   }
   get hasSealed(): boolean {
     return this.#sealed.size > 0;
@@ -164,12 +165,14 @@ export class ColdLogs implements ColdStorage {
     if (log.cold !== null) {
       this.#setLive(log.cold, false);
       this.#liveBytes -= log.cold.lengthBytes;
+      this.#cold[log.cold.ordinal] = undefined;
+      this.#count--;
       for (const { range: { file, length, start } } of log.extents) {
         file.cold.claim(start, start + length);
       }
     }
     log.cold = null;
-    this.#cold.delete(log);
+    if (log.isUnloaded) log.extents = []; // It is deleted, and its record is unreadable.
     this.#loaded.remove(log);
     if (log.isClosed) this.warm.delete(log);
     else this.warm.add(log);
@@ -238,7 +241,8 @@ export class ColdLogs implements ColdStorage {
     log.cold = place;
     this.#setLive(place, !log.isClosed);
     this.#liveBytes += place.lengthBytes;
-    this.#cold.add(log);
+    this.#cold[place.ordinal] = log;
+    this.#count++;
     this.warm.delete(log);
   }
 
@@ -376,7 +380,8 @@ export class ColdLogs implements ColdStorage {
       list = await ColdList.create(disk, { generation, key });
       const places = await this.#copyRecords(list, { lost, pause });
       this.#live.fill(0);
-      this.#liveBytes = 0;
+      this.#liveBytes = this.#count = 0;
+      this.#cold = [];
       for (const [log, place] of places) if (log.cold !== null) this.#enlist(log, place);
       this.#list = list;
     } catch (error) {
@@ -411,9 +416,9 @@ export class ColdLogs implements ColdStorage {
     { lost, pause }: { lost: LostSpace | null; pause: () => Promise<void> },
   ): Promise<Map<LogState, ColdLocation>> {
     const from = this.#list, cursor = from?.cursor(), places = new Map<LogState, ColdLocation>();
-    const logs = [...this.#cold].map((log) => ({ log, offset: log.cold!.offset }));
+    const logs = this.#cold.flatMap((log) => log ? { log, offset: log.cold!.offset } : []);
     let batch = new ColdBatch(to);
-    for (const { log, offset } of logs.sort((a, b) => a.offset - b.offset)) {
+    for (const { log, offset } of logs) {
       const record = await cursor!(offset);
       if (log.cold === null) continue;
       log.coldError = record === null && log.isUnloaded ? from!.errorAt(offset) : null;

@@ -5,7 +5,7 @@
  */
 
 import { Extent, type LogImage } from "../layout/mod.ts";
-import type { LogState, StoreParts } from "../writing/mod.ts";
+import { type LogState, type StoreParts, UNLOADED_EXTENTS } from "../writing/mod.ts";
 
 /** Loads and evicts the extents of cold logs. Owned by `ColdLogs`. */
 export class LoadedExtents {
@@ -69,7 +69,7 @@ export class LoadedExtents {
   #unload(log: LogState): void {
     this.remove(log);
     for (const extent of log.extents) this.#store.indexes.trackUnloaded(extent);
-    log.extents = [];
+    log.extents = UNLOADED_EXTENTS;
     log.isUnloaded = true;
   }
 }

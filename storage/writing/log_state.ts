@@ -23,6 +23,10 @@ import { NO_PIECES, type Piece } from "./staging.ts";
 /** Shared by all logs without damage. */
 const NO_CORRUPT_RANGES: readonly CorruptRangeImage[] = Object.freeze([]);
 
+/** Shared by all unloaded logs. Frozen, because a log must be thawed before it is modified. */
+export const UNLOADED_EXTENTS: Extent[] = [];
+Object.freeze(UNLOADED_EXTENTS);
+
 /** With up to so many extents, the array is copied so that it has no spare capacity. */
 const FEW_EXTENTS = 8;
 
@@ -107,9 +111,11 @@ export class LogState {
     this.endPayload = this.writtenPayload = payload;
     this.extentsSyncedPosition = position;
     this.damaged = image.damage.length === 0 ? NO_CORRUPT_RANGES : image.damage;
-    this.extents = image.extents.map((extent) =>
-      new Extent({ ...extent, file: files.get(extent.fileNumber) })
-    );
+    this.extents = this.isUnloaded
+      ? UNLOADED_EXTENTS
+      : image.extents.map((extent) =>
+        new Extent({ ...extent, file: files.get(extent.fileNumber) })
+      );
     for (const [index, { hasStaleTail }] of image.extents.entries()) {
       if (hasStaleTail) this.extents[index]!.markTailStale();
     }

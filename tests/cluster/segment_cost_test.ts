@@ -14,6 +14,7 @@ import {
   type RunningCluster,
   STOP_TIMEOUT_MS,
   until,
+  valueOf,
   withCluster,
 } from "./mod.ts";
 
@@ -30,6 +31,8 @@ const ROLLOVERS = 1050;
 const STEP = 50;
 /** How much a segment may cost: of heap, and of metadata on disk. */
 const SEGMENT_BYTES_MAX = 1024;
+/** Share of a node's replicas that must be cold. Open segments and surplus replicas never are. */
+const COLD_SHARE_MIN = 0.98;
 /** The heap of the single executable can't be measured. */
 const IS_EXECUTABLE = Boolean(Deno.env.get("WALRUS_EXECUTABLE"));
 
@@ -53,6 +56,16 @@ async function fill(running: RunningCluster, history: History, segments: number)
   await load.stop();
 }
 
+/** Waits for the steady state. Otherwise the number of replicas that are still warm depends on the machine's speed. */
+async function untilCold({ clientPorts }: RunningCluster): Promise<void> {
+  for (const port of clientPorts) {
+    await until("sealed replicas are cold", async () => {
+      const cold = await valueOf(port, "walrus_storage_cold_segments");
+      return cold >= COLD_SHARE_MIN * await valueOf(port, "walrus_segment_replicas");
+    });
+  }
+}
+
 async function stopAll({ nodes }: RunningCluster): Promise<void> {
   const exits = await Promise.all(nodes.map((node) => node.stop({ timeoutMs: STOP_TIMEOUT_MS })));
   assert.deepEqual(exits.map(({ code }) => code), nodes.map(() => 0));
@@ -62,6 +75,7 @@ async function stopAll({ nodes }: RunningCluster): Promise<void> {
 async function measureHeaps(
   running: RunningCluster,
 ): Promise<{ segments: number; heaps: number[] }> {
+  await untilCold(running);
   await stopAll(running);
   await running.restart();
   return { segments: sum(await segmentsOf(running)), heaps: await heapBytesOf(running) };
@@ -82,7 +96,11 @@ Deno.test({
     "After three thousand rollovers under load, nothing is lost, and each segment costs less than 1 KB",
   ignore: IS_EXECUTABLE,
   fn: async () => {
-    const environment = { WALRUS_MAX_SEGMENT_ENTRIES: `${ENTRIES}`, ...HEAP_MEASURED.environment };
+    const environment = {
+      WALRUS_MAX_SEGMENT_ENTRIES: `${ENTRIES}`,
+      WALRUS_MONITOR_CHECK_MS: "2000",
+      ...HEAP_MEASURED.environment,
+    };
     await withCluster(environment, async (running) => {
       const history = new History();
       await fill(running, history, FIRST);

@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
-import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
+import { bisect, COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
  * How long a copy that metadata doesn't assign to this node is kept, milliseconds. By then the repair has compared and registered it, or has given up. If
@@ -22,13 +22,13 @@ export class UnregisteredCopies {
   /** For each log: how many calls copy to it now, and until when it is kept after the last of them. */
   readonly #copies: Map<string, { running: number; untilMs: number }> = new Map();
   /** ⛔ All logs of the previous process: any of them may be a copy that is about to be registered. */
-  #old: ReadonlySet<string>;
+  #old: readonly string[];
   readonly #oldUntilMs: number;
 
   /** `held`: the names of all logs that the previous process has left. */
-  constructor(clock: Pick<Clock, "nowMs">, held: Iterable<string>) {
+  constructor(clock: Pick<Clock, "nowMs">, held: readonly string[]) {
     this.#clock = clock;
-    this.#old = new Set(held);
+    this.#old = held.toSorted(); // A set would use five times the memory.
     this.#oldUntilMs = clock.nowMs() + KEPT_MS;
   }
 
@@ -44,7 +44,8 @@ export class UnregisteredCopies {
   }
 
   has(name: string): boolean {
-    return this.#copies.has(name) || this.#old.has(name);
+    const old = this.#old;
+    return this.#copies.has(name) || old[bisect(old.length, (at) => old[at]! < name)] === name;
   }
 
   /** Forgets the copies whose time is over. */
@@ -53,6 +54,6 @@ export class UnregisteredCopies {
     for (const [name, { running, untilMs }] of this.#copies) {
       if (running === 0 && untilMs <= nowMs) this.#copies.delete(name);
     }
-    if (this.#oldUntilMs <= nowMs) this.#old = new Set();
+    if (this.#oldUntilMs <= nowMs) this.#old = [];
   }
 }
