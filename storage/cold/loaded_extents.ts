@@ -69,7 +69,7 @@ export class LoadedExtents {
   #unload(log: LogState): void {
     this.remove(log);
     for (const extent of log.extents) this.#store.indexes.trackUnloaded(extent);
-    log.extents = UNLOADED_EXTENTS;
+    log.extents = UNLOADED_EXTENTS as Extent[];
     log.isUnloaded = true;
   }
 }

@@ -24,8 +24,7 @@ import { NO_PIECES, type Piece } from "./staging.ts";
 const NO_CORRUPT_RANGES: readonly CorruptRangeImage[] = Object.freeze([]);
 
 /** Shared by all unloaded logs. Frozen, because a log must be thawed before it is modified. */
-export const UNLOADED_EXTENTS: Extent[] = [];
-Object.freeze(UNLOADED_EXTENTS);
+export const UNLOADED_EXTENTS: readonly Extent[] = Object.freeze([]);
 
 /** With up to so many extents, the array is copied so that it has no spare capacity. */
 const FEW_EXTENTS = 8;
@@ -112,7 +111,7 @@ export class LogState {
     this.extentsSyncedPosition = position;
     this.damaged = image.damage.length === 0 ? NO_CORRUPT_RANGES : image.damage;
     this.extents = this.isUnloaded
-      ? UNLOADED_EXTENTS
+      ? UNLOADED_EXTENTS as Extent[]
       : image.extents.map((extent) =>
         new Extent({ ...extent, file: files.get(extent.fileNumber) })
       );
