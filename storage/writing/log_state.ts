@@ -23,6 +23,9 @@ import { NO_STAGED_FRAMES, type StagedFrame } from "./staging.ts";
 /** Shared by all logs without corruption. */
 const NO_CORRUPT_RANGES: readonly CorruptRangeImage[] = Object.freeze([]);
 
+/** Shared by all unloaded logs. Frozen, because a log must be made warm before it is modified. */
+export const UNLOADED_EXTENTS: readonly Extent[] = Object.freeze([]);
+
 /** Up to this number of extents, the array is copied on growth so that it has no spare capacity. */
 const FEW_EXTENTS = 8;
 
@@ -107,9 +110,11 @@ export class LogState {
     this.endPayload = this.writtenPayload = payload;
     this.extentsSyncedPosition = position;
     this.damaged = image.damage.length === 0 ? NO_CORRUPT_RANGES : image.damage;
-    this.extents = image.extents.map((extent) =>
-      new Extent({ ...extent, file: files.get(extent.fileNumber) })
-    );
+    this.extents = this.isUnloaded
+      ? UNLOADED_EXTENTS as Extent[]
+      : image.extents.map((extent) =>
+        new Extent({ ...extent, file: files.get(extent.fileNumber) })
+      );
     for (const [index, { hasStaleTail }] of image.extents.entries()) {
       if (hasStaleTail) this.extents[index]!.markTailStale();
     }

@@ -9,7 +9,6 @@ import { Buffer } from "node:buffer";
 import {
   listRestorePoints,
   parseRestorePointName,
-  parseSegmentObjectName,
   readRestorePoint,
 } from "../../../server/features/backup/mod.ts";
 import { RestoreError } from "../../../server/features/backup/restore/mod.ts";
@@ -92,6 +91,7 @@ export class BackedUpSite extends Site {
     this.transcript.add("bucket", `${name} vanishes`);
     this.bucket.objects.delete(name);
     this.changes.push({ name, object: undefined, isVanished: true });
+    this.history.watchObject(name);
   }
 
   /** Replaces or deletes an object. Restores must remain complete, unlike after {@link vanish}. */
@@ -145,14 +145,9 @@ export class BackedUpSite extends Site {
 
   /** Waits until each externally deleted object is uploaded again, or its segment is deleted. */
   awaitUploadedAgain(): Promise<void> {
-    const { bucket, changes, history: { truth } } = this;
-    const names = changes.filter(({ isVanished }) => isVanished).map(({ name }) => name);
-    const isMissing = (name: string) =>
-      !bucket.objects.has(name) && !truth.state.isGone(parseSegmentObjectName(name)!);
-    return this.until(
-      () => `${names.filter(isMissing)} is uploaded again`,
-      () => !names.some(isMissing),
-    );
+    const { bucket, history } = this;
+    const missing = () => [...history.neededObjects].filter((name) => !bucket.objects.has(name));
+    return this.until(() => `${missing()} is uploaded again`, () => missing().length === 0);
   }
 
   /** Verifies the messages of the source cluster, including the offloaded ones. */
