@@ -20,7 +20,8 @@ both on one machine, run "walrus serve --dev" in one terminal and "walrus cli" i
 
 Kafka clients and HTTP share one port, 8080. Open it in a browser for the web console.`;
 
-const EXIT_STATUS: readonly (readonly [string, string])[] = [
+/** The exit statuses of all commands, with their meanings. */
+export const EXIT_STATUS: readonly (readonly [string, string])[] = [
   ["0", "Success."],
   [
     "1",
@@ -96,7 +97,7 @@ function list(items: readonly (readonly [string, string])[]): string {
 }
 
 /** Returns a command's help, with its notes and examples. */
-function helpOf(command: Command): string {
+export function helpOf(command: Command): string {
   let text = "";
   command.configureOutput({
     writeOut: (part) => void (text += part),

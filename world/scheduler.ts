@@ -1,6 +1,6 @@
 /**
  * A cooperative scheduler that bounds the work in each event loop turn, and divides the turns fairly
- * (docs/internals/architecture.md).
+ * (docs/internals/memory.md).
  *
  * All potentially long-running work shares a budget of {@link TURN_MS} per turn. Once the budget is exhausted, work
  * waits in a lane, which is a FIFO queue. Turns go round-robin to the lanes with waiters, so a backlog in one lane does

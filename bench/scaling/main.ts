@@ -20,7 +20,7 @@ const { values } = parseArgs({
     seconds: { type: "string", default: "5" },
     only: { type: "string" },
     dir: { type: "string", default: ".cache/bench" },
-    out: { type: "string", default: "spec/performance" },
+    out: { type: "string", default: ".cache/scaling" },
   },
 });
 

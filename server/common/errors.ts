@@ -224,7 +224,7 @@ export class ForbiddenError extends Error {
  * The error codes, which are stable across nodes and versions. `number` is the code in an RPC response. `words` is the
  * message prefix, which clients of the text protocol match on (client/response_values.ts).
  */
-const ERRORS = ([
+export const ERRORS = ([
   [0, "refused", "", RejectedError],
   [1, "internal", "internal error"],
   [2, "corrupt", "internal error", CorruptionError, RemoteCorruptionError],

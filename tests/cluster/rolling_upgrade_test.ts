@@ -20,7 +20,7 @@ import {
   withCluster,
 } from "./mod.ts";
 
-/** Directory with the source of the previous version. tests/README.md explains how to get it. */
+/** Directory with the source of the previous version. docs/internals/testing.md explains how to get it. */
 const PREVIOUS = Deno.env.get("WALRUS_PREVIOUS") ?? "";
 const WHY_SKIPPED = PREVIOUS === "" ? " (skipped: WALRUS_PREVIOUS names no older version)" : "";
 const OLD = `${PREVIOUS}/main.ts`;

@@ -1,52 +1,57 @@
 /**
- * Finds the files that a request passes: a cluster of three nodes runs in this process, and V8 counts which functions are
- * called. What nodes do all the time, such as Raft's heartbeats, isn't in each of many repetitions, and is left out.
+ * Records the functions that handle a request, using V8's call counts for a three-node cluster in this process. Only
+ * functions that run in every repetition count, which excludes background work such as Raft heartbeats.
  *
- *     deno run -A tests/docs/request_files.ts    corrects the table in spec/ARCHITECTURE.md
+ *     deno run -A tests/docs/request_files.ts    prints them, to help update docs/internals/architecture.md
  *
  * @module
  */
 
 import { type Profiler, Session } from "node:inspector";
-import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../../client/mod.ts";
 import { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
-import { type Address, assert, formatAddress } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 import { recordedBatches } from "../helpers/records/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const ARCHITECTURE = fileURLToPath(new URL("spec/ARCHITECTURE.md", ROOT));
 const REPETITIONS = 100;
 const TIMEOUT_MS = 30_000;
 const TOPIC = "files";
-const GROUP = "group";
 
-/** The files of each request, by the request's name, in the order of the table's columns. */
-export type RequestFiles = ReadonlyMap<string, ReadonlySet<string>>;
-
-/** Counts calls since the last time that it was asked. */
-class CalledFiles {
+/** Tracks which functions of a node are called. */
+class CallRecorder {
   readonly #session = new Session();
 
-  constructor() {
-    this.#session.connect();
-  }
-
   async start(): Promise<void> {
+    this.#session.connect();
     await this.#post("Profiler.enable");
     await this.#post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
   }
 
-  async take(): Promise<Set<string>> {
+  /** Returns the functions that run in every repetition of `send`, as "path name". */
+  async record(send: () => Promise<unknown>): Promise<ReadonlySet<string>> {
+    await send(); // the first request also opens the segment
+    let common: ReadonlySet<string> | null = null;
+    for (let i = 0; i < REPETITIONS; i++) {
+      await this.#take();
+      await send();
+      const called = await this.#take();
+      common = common === null ? called : common.intersection(called);
+    }
+    return common!;
+  }
+
+  /** Returns the functions that were called since the previous call. */
+  async #take(): Promise<ReadonlySet<string>> {
     const { result } = await this.#post("Profiler.takePreciseCoverage") as {
       result: Profiler.ScriptCoverage[];
     };
-    const called = result.filter(({ functions }) =>
-      functions.some(({ functionName, ranges }) => functionName !== "" && ranges[0]!.count > 0)
+    const called = result.flatMap(({ url, functions }) =>
+      functions.filter(({ functionName, ranges }) => functionName !== "" && ranges[0]!.count > 0)
+        .map(({ functionName }) => `${url.replace(ROOT.href, "")} ${functionName}`)
     );
-    return new Set(called.map(({ url }) => url.replace(ROOT.href, "")).filter(isOfNodes));
+    return new Set(called.filter((call) => /^(server|storage|raft)\//.test(call)));
   }
 
   #post(method: string, parameters: object = {}): Promise<unknown> {
@@ -60,120 +65,37 @@ class CalledFiles {
   }
 }
 
-/** `world/` and the codec of clients are everywhere. The clients run in this process, too. */
-function isOfNodes(path: string): boolean {
-  return /^(server|storage|raft)\//.test(path) && !/\/(mod|kafka\/client\/\w+)\.ts$/.test(path);
-}
-
-/** A client that sends a request again and again. Only one is connected at a time: a node looks after all of them. */
-interface Sender {
-  ask: () => Promise<unknown>;
-  close: () => Promise<void> | void;
-}
-
-/** How each request is sent to the node at an address. */
-const SENDERS: Readonly<Record<string, (to: Address) => Promise<Sender>>> = {
-  async Produce(to) {
-    const kafka = await connectKafka(to);
-    const [batch] = await recordedBatches();
-    const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records: batch!.records }] }];
-    const ask = () => kafka.ask("Produce", 9, { acks: -1, timeoutMs: TIMEOUT_MS, topicData });
-    return { ask, close: () => kafka.close() };
-  },
-  async Fetch(to) {
-    const kafka = await connectKafka(to);
-    return { ask: () => kafka.fetch(TOPIC, 0), close: () => kafka.close() };
-  },
-  async GET(to) {
-    const client = await WalrusClient.connect(formatAddress(to));
-    return { ask: () => client.get(TOPIC), close: () => client.close() };
-  },
-  POST(to) {
-    const ask = async () => {
-      const response = await fetch(`http://${formatAddress(to)}/v1/topics/${TOPIC}/messages`, {
-        method: "POST",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify({ value: "text" }),
-      });
-      assert(response.ok, await response.text());
-    };
-    return Promise.resolve({ ask, close: () => {} });
-  },
-  async JoinGroup(to) {
-    const any = await connectKafka(to);
-    let found = await any.ask("FindCoordinator", 2, { key: GROUP });
-    while (found.errorCode !== 0) found = await any.ask("FindCoordinator", 2, { key: GROUP });
-    any.close();
-    const kafka = await connectKafka(found);
-    const group = {
-      groupId: GROUP,
-      protocolType: "consumer",
-      sessionTimeoutMs: TIMEOUT_MS,
-      rebalanceTimeoutMs: TIMEOUT_MS,
-      protocols: [{ name: "any", metadata: new Uint8Array(0) }],
-    };
-    const ask = async () => {
-      const { memberId } = await kafka.ask("JoinGroup", 5, { ...group, memberId: "" });
-      const { errorCode } = await kafka.ask("JoinGroup", 5, { ...group, memberId });
-      assert(errorCode === 0, `the member has joined: ${errorCode}`);
-      await kafka.ask("LeaveGroup", 3, { groupId: GROUP, members: [{ memberId }] });
-    };
-    return { ask, close: () => kafka.close() };
-  },
-};
-
-async function connectKafka(to: Address): Promise<KafkaConnection> {
-  return new KafkaConnection(await new RealNetwork().connect(to, { timeoutMs: TIMEOUT_MS }));
-}
-
-/** Starts a cluster, and follows each request through it. */
-export async function findRequestFiles(): Promise<RequestFiles> {
-  await using first = await startTestNode({ replicationFactor: 3, groupInitialDelayMs: 0 });
-  const join = { join: first.node.raftAddress, replicationFactor: 3, groupInitialDelayMs: 0 };
+/** Starts a cluster, and returns the functions that handle each request, by API name. */
+export async function findRequestCalls(): Promise<Record<string, ReadonlySet<string>>> {
+  await using first = await startTestNode({ replicationFactor: 3 });
+  const join = { join: first.node.raftAddress, replicationFactor: 3 };
   await using _second = await startTestNode({ nodeId: 2, ...join });
   await using _third = await startTestNode({ nodeId: 3, ...join });
   const client = await WalrusClient.connect(first.address);
   while ((await client.http<{ nodes: unknown[] }>("GET /v1/nodes")).nodes.length < 3);
   await client.register(TOPIC);
   await client.close();
-  const called = new CalledFiles();
-  await called.start();
-  const files = new Map<string, ReadonlySet<string>>();
-  for (const [name, open] of Object.entries(SENDERS)) {
-    const { ask, close } = await open(first.node.clientAddress);
-    await ask();
-    let common: ReadonlySet<string> | null = null;
-    for (let i = 0; i < REPETITIONS; i++) {
-      await called.take();
-      await ask();
-      const now = await called.take();
-      common = common === null ? now : common.intersection(now);
-    }
-    files.set(name, common!);
-    await close();
+  const [batch] = await recordedBatches();
+  const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records: batch!.records }] }];
+  const produce = { acks: -1, timeoutMs: TIMEOUT_MS, topicData };
+  const recorder = new CallRecorder();
+  await recorder.start();
+  const kafka = new KafkaConnection(
+    await new RealNetwork().connect(first.node.clientAddress, { timeoutMs: TIMEOUT_MS }),
+  );
+  try {
+    return {
+      Produce: await recorder.record(() => kafka.ask("Produce", 9, produce)),
+      Fetch: await recorder.record(() => kafka.fetch(TOPIC, 0)),
+    };
+  } finally {
+    kafka.close();
   }
-  return files;
-}
-
-/**
- * Corrects the table of a document: removes marks of requests that don't pass a row's file. A row without marks gets those of
- * all requests that do. (Some only ask a file whether it has something to do. They needn't be marked.)
- */
-export function correctTable(markdown: string, files: RequestFiles): string {
-  const requests = [...files.values()];
-  return markdown.replace(/^\| `([\w/]+\.ts)` .*\|$/gm, (row, path: string) => {
-    const cells = row.split("|");
-    if (cells.length !== requests.length + 4) return row; // another table
-    const isNew = !cells.some((cell) => cell.trim() === "x");
-    const marks = requests.map((paths, i) => {
-      const cell = cells[i + 3]!;
-      return paths.has(path) ? isNew ? " x".padEnd(cell.length) : cell : " ".repeat(cell.length);
-    });
-    return [...cells.slice(0, 3), ...marks, ""].join("|");
-  });
 }
 
 if (import.meta.main) {
-  const text = await Deno.readTextFile(ARCHITECTURE);
-  await Deno.writeTextFile(ARCHITECTURE, correctTable(text, await findRequestFiles()));
+  for (const [api, calls] of Object.entries(await findRequestCalls())) {
+    // deno-lint-ignore no-console
+    console.log([api, ...[...calls].sort()].join("\n  "));
+  }
 }

@@ -19,7 +19,7 @@ export const SESSIONS: readonly Session[] = [
   // Front pages
   { pages: ["README.md"] },
   { pages: ["CONTRIBUTING.md"] },
-  { pages: ["docs/start.md"] },
+  { pages: ["docs/start.md"], needs: ["kcat", "curl"] },
   // Operating
   {
     pages: [
@@ -61,6 +61,7 @@ export const SESSIONS: readonly Session[] = [
   { pages: ["docs/reference/text-protocol.md"] },
   // Internals
   { pages: ["docs/internals/extending.md"] },
+  { pages: ["docs/internals/simulation.md"] },
 ];
 
 /** Sessions that run `walrus` from source. `guides_test.ts` runs them. */

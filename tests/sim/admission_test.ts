@@ -126,8 +126,8 @@ Deno.test("A node rejects queues whose partitions exceed its memory, even if the
   const results = await clock.settle(Promise.allSettled([0, 1, 2, 3, 4, 5, 6].map(create)));
   const refusals = results.filter((result) => result.status === "rejected");
   assert.equal(refusals.length, 2);
-  assert.match(refusals[0]!.reason.message, /memory allows 10922.*increase --memory/);
-  await clock.settle(assert.rejects(broker.addPartitions("busy", 3000), /increase --memory/));
+  assert.match(refusals[0]!.reason.message, /memory allows 10922.*raise --memory/);
+  await clock.settle(assert.rejects(broker.addPartitions("busy", 3000), /raise --memory/));
   await small.finish();
 });
 

@@ -84,7 +84,7 @@ Deno.test("A restore rejects a restore point with invalid names or numbers, and 
       /invalid object name: "tail\/minutes\/\.\./,
     ],
     [{ tails: ["tail/minutes/\0\n"] }, /invalid object name/],
-    [{ tails: Array(1_000_001).fill("") }, /1000001 items/],
+    [{ tails: Array(1_000_001).fill("") }, /list length 1000001 exceeds/],
     [{ timeMs: 2 ** 53 - 1 }, /invalid time/],
     [{ timeMs: genuine.timeMs - 1 }, /is the restore point of/],
     [{ snapshotIndex: 999_999 }, /meta\/0+999999 doesn't exist/],

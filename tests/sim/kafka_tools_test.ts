@@ -193,7 +193,7 @@ Deno.test("Dynamic broker settings apply without a restart, and per-node values 
     { "log.cleanup.policy": "shred" },
   ];
   for (const each of wrong) assert.equal((await alter(NODE, "", each)).errorCode, INVALID_CONFIG);
-  assert.match((await alter(NODE, "9", ofAll)).errorMessage!, /no node 9/);
+  assert.match((await alter(NODE, "9", ofAll)).errorMessage!, /unknown node 9/);
   assert.deepEqual(Object.keys(await describe(NODE, "")).sort(), Object.keys(ofAll).sort());
   const own = await describe(NODE, "2");
   assert.deepEqual(

@@ -7,6 +7,7 @@
 
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
+import { describePlantedBug } from "./planted_bug_list.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 import { RepositoryCopy } from "./planted_bug_run.ts";
 import {
@@ -37,6 +38,7 @@ const USAGE = `deno task sim [options]: simulates a cluster for each seed
   --trace            print every event (one worker only)
   --lines N          number of lines to print before a failure (default 40)
   --outside          report steps that violate the specification, but continue (one worker only)
+  --list-bugs        list the planted bugs, with their rules and the tests that detect them
   --bug NAMES|all    search for planted bugs; separate several names with commas
   --bug-seeds N      search up to this seed, with the specification and without it
   --json             print one line of JSON for each seed
@@ -47,12 +49,17 @@ A negative number needs an equals sign: --seed=-12.
 Scenarios: ${SEEDED_SCENARIOS.join(", ")}
 Scenarios that crash a node at step N for seed N (a kill instead of a power loss, or the other way
 round, for seed -N): ${Object.keys(CRASH_SCENARIOS).join(", ")}
-Planted bugs: ${Object.keys(PLANTED_BUGS).join(", ")}
 `;
 
 const values = readOptions();
 if (values.help) {
   console.log(USAGE);
+  Deno.exit(0);
+}
+if (values["list-bugs"]) {
+  for (const [name, bug] of Object.entries(PLANTED_BUGS)) {
+    console.log(describePlantedBug(name, bug));
+  }
   Deno.exit(0);
 }
 if (values.bug !== undefined) Deno.exit(await findPlantedBugs(values.bug));
@@ -87,6 +94,7 @@ function readOptions() {
         scenario: { type: "string" },
         "until-failure": { type: "boolean", default: false },
         outside: { type: "boolean", default: false },
+        "list-bugs": { type: "boolean", default: false },
         bug: { type: "string" },
         "bug-seeds": { type: "string" },
         workers: { type: "string", default: "1" },
@@ -176,9 +184,7 @@ function show(failure: SeedFailure): void {
 async function findPlantedBugs(which: string): Promise<number> {
   const names = which === "all" ? Object.keys(PLANTED_BUGS) : which.split(",");
   const unknown = names.find((name) => !(name in PLANTED_BUGS));
-  if (unknown !== undefined) {
-    exitWith(`unknown bug ${unknown}; known: ${Object.keys(PLANTED_BUGS).join(", ")}`);
-  }
+  if (unknown !== undefined) exitWith(`unknown bug ${unknown}; --list-bugs shows all names`);
   await using copy = await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
   let missing = 0;
   for (const name of names) {

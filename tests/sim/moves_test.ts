@@ -142,7 +142,7 @@ Deno.test("Three nodes that join a three-node cluster are filled at the configur
   await administer((broker) => broker.changeNodeSettings(ALL_NODES, rate));
   await stepUntil(cluster, () => holdings()[3]! > 0);
   const metrics = () => administer((broker) => broker.status());
-  assert.match(rebalanceProblems(await metrics())[0]!.text, /holds \d+ % less than the fullest/);
+  assert.match(rebalanceProblems(await metrics())[0]!.text, /stores \d+ % less than the fullest/);
   const startMs = clock.nowMs();
   const isEven = () => Math.min(...holdings()) >= 0.9 * Math.max(...holdings());
   const rateMeanwhile = await produceUntil(() => isEven() || clock.nowMs() > startMs + 10_000);

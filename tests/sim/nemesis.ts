@@ -1,5 +1,5 @@
 /**
- * Injects the faults of a simulation. It stays within the fault model (docs/internals/architecture.md).
+ * Injects the faults of a simulation. It stays within the fault model (docs/internals/replication.md).
  *
  * @module
  */

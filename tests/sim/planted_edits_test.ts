@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { describePlantedBug } from "./planted_bug_list.ts";
 import { plantedBugShards } from "./planted_bug_shards.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
@@ -15,9 +16,38 @@ Deno.test("Every planted bug replaces a string that occurs exactly once in its f
   assert.equal(problems.join("\n"), "", "name the line that carries the rule now");
 });
 
-Deno.test("README.md lists every planted bug", async () => {
-  const text = await Deno.readTextFile(new URL("README.md", import.meta.url));
-  for (const name of Object.keys(PLANTED_BUGS)) assert.ok(text.includes(`\`${name}\``), name);
+/** Imports a test file and returns the names of its tests, without running them. A second import returns no names. */
+async function importTestNames(file: string): Promise<string[]> {
+  const names: string[] = [], { test } = Deno;
+  const record = (first: string | { name: string }) => {
+    names.push(typeof first === "string" ? first : first.name);
+  };
+  const ignoredHooks = Object.fromEntries(Object.keys(test).map((key) => [key, () => {}]));
+  Object.assign(Deno, { test: Object.assign(record, ignoredHooks) });
+  try {
+    await import(`${ROOT}${file}`);
+  } finally {
+    Object.assign(Deno, { test });
+  }
+  return names;
+}
+
+Deno.test("The test filter of every planted bug matches a test", async () => {
+  const namesByFile = new Map<string, string[]>(), problems: string[] = [];
+  for (const [name, { test }] of Object.entries(PLANTED_BUGS)) {
+    if (test === undefined) continue;
+    const { file, filter } = test;
+    if (!namesByFile.has(file)) namesByFile.set(file, await importTestNames(file));
+    if (namesByFile.get(file)!.some((each) => each.includes(filter))) continue;
+    problems.push(`${name}: no test name in ${file} contains: ${filter}`);
+  }
+  assert.deepEqual(problems, []);
+});
+
+Deno.test("describePlantedBug() shows a rule, a file and a detector for every planted bug", () => {
+  for (const [name, bug] of Object.entries(PLANTED_BUGS)) {
+    assert.match(describePlantedBug(name, bug), /^\w+: \S.+\n {2}edits: \S.+\n {2}detected by: \S/);
+  }
 });
 
 Deno.test("plantedBugShards() includes each bug once, and nightly runs rotate the first shard", () => {

@@ -73,7 +73,7 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   tokenWorksAnywhere: bug("the owner token is valid only on the node's host", [
     "server/auth/access_control_test.ts",
-    "own machine",
+    "only from the node's own host",
   ], {
     file: "server/auth/client_access.ts",
     from: " && !this.#parts.isLocal ? null : caller;",

@@ -143,7 +143,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "for (const id of ids.unfinished) {",
   }),
   pendingAskedLast: tested("T9: pending offsets are checked before offsets are read", {
-    name: "if a commit comes while it looks",
+    name: "if a transaction commits concurrently",
     of: "server/protocols/kafka/apis/transactions.ts",
     file: "server/protocols/kafka/apis/offset_fetch.ts",
     from: `    ${ASK_PENDING}\n    ${READ_OFFSETS}\n`,

@@ -14,6 +14,8 @@ import { sendHttp } from "./http_client.ts";
 import { CLIENT_PORT } from "./machine.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
 
+const REQUEST_SHARES = ["large_requests", "request_state", "responses", "large_messages"];
+
 /** One simulated node with the smallest budget, and the topic `busy`. */
 export class SmallNode {
   readonly clock = new SimClock();
@@ -66,8 +68,9 @@ export class SmallNode {
 
   /** The memory shares from which requests reserve. */
   get requestShares(): ShareReport[] {
-    return this.node.inspect().memory.shares.filter(({ share }) =>
-      /^(long_|request_|responses)/.test(share)
+    const { shares } = this.node.inspect().memory;
+    return REQUEST_SHARES.map((name) =>
+      shares.find(({ share }) => share === name) ?? assert.fail(`unknown memory share: ${name}`)
     );
   }
 

@@ -7,7 +7,6 @@
  * @module
  */
 
-import { OutOfRangeError } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import type { PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
@@ -39,8 +38,7 @@ export async function awaitLocalReplica(
     try {
       return await readLocalReplica(routes, request);
     } catch (error) {
-      // A log reports an offset that is appended but not yet written as out of range.
-      if (!(error instanceof UnavailableError || error instanceof OutOfRangeError)) return null;
+      if (!(error instanceof UnavailableError)) return null;
     }
     const localEnd = segment.baseOffset + routes.segments.heldMessageCount(request);
     const lagMs = followed.lagMs({ offset, localEnd, nowMs: routes.nowMs() });

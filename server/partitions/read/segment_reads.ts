@@ -5,6 +5,7 @@
  * @module
  */
 
+import { OutOfRangeError } from "../../../storage/mod.ts";
 import {
   errorCodeOf,
   READ_BYTES_MAX,
@@ -37,6 +38,12 @@ import {
 } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
+/** How long a peer's read waits for a local disk write that is in progress, and how often it checks, in milliseconds. */
+const PENDING_WRITE_WAIT_MS = { max: 100, interval: 2 } as const;
+
+/** The local replica has received the message, but hasn't written it to disk yet. */
+class PendingWriteError extends UnavailableError {}
+
 /** Reads the replica of another node. */
 export const SEGMENT_READ_RPC = defineService("partitions", {
   read: rpc({ request: binary(readRequest), response: readResponse }),
@@ -45,8 +52,21 @@ export const SEGMENT_READ_RPC = defineService("partitions", {
 /** Serves {@link SEGMENT_READ_RPC}. */
 export function serveSegmentReads(routes: Routes): Endpoints {
   return serve(SEGMENT_READ_RPC, {
-    read: (request) => readLocalReplica(routes, request),
+    read: (request) => readForPeer(routes, request),
   });
+}
+
+/** Waits briefly for a pending write. Otherwise the peer would read from a replica in another zone. */
+async function readForPeer(routes: Routes, request: ReadRequest): Promise<LocatedMessages> {
+  const deadlineMs = routes.nowMs() + PENDING_WRITE_WAIT_MS.max;
+  for (;;) {
+    try {
+      return await readLocalReplica(routes, request);
+    } catch (error) {
+      if (!(error instanceof PendingWriteError) || routes.nowMs() >= deadlineMs) throw error;
+    }
+    await new Promise<void>((resolve) => routes.after(PENDING_WRITE_WAIT_MS.interval, resolve));
+  }
 }
 
 /** An open segment and its replica set. */
@@ -117,17 +137,22 @@ export async function readLocalReplica(
   }
   const { count, offset } = request;
   const maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
-  const entries = await readFromDisk(routes, { log, offset, count, maxBytes });
-  if (entries.count > 0) {
-    // A batch is committed atomically, so all of it is committed even if fewer messages were requested.
-    const known = Math.max(offset + count, entries.firstOffset + entries.count);
-    const { firstOffset } = entries;
-    segments.emitterOf(request)?.({ kind: "read", offset: firstOffset, known, batch: entries });
-    return entries;
+  try {
+    const entries = await readFromDisk(routes, { log, offset, count, maxBytes });
+    if (entries.count > 0) {
+      // A batch is committed atomically, so all of it is committed even if fewer messages were requested.
+      const known = Math.max(offset + count, entries.firstOffset + entries.count);
+      const { firstOffset } = entries;
+      segments.emitterOf(request)?.({ kind: "read", offset: firstOffset, known, batch: entries });
+      return entries;
+    }
+    entries.release?.();
+  } catch (error) {
+    // A log reports an offset that is appended but not yet written as out of range.
+    if (!(error instanceof OutOfRangeError) || offset < log.startOffset) throw error;
   }
   // A majority may have committed a message that the local disk hasn't written yet.
-  entries.release?.();
-  throw new UnavailableError(
+  throw new PendingWriteError(
     `message ${offset} in segment ${request.segment} of ${request.partition} is not yet written to the local disk`,
   );
 }

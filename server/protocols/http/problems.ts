@@ -19,7 +19,7 @@ export const Problem = z.object({
 export type Problem = z.infer<typeof Problem>;
 
 /** The status of each error code. 503 and 504 are transient. */
-const STATUSES: Readonly<Record<ErrorCode, number>> = {
+export const STATUSES: Readonly<Record<ErrorCode, number>> = {
   refused: 409,
   internal: 500,
   corrupt: 500,

@@ -186,11 +186,15 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
     return { errorCode: ERROR_CODES[FORBIDDEN[error.resource]], errorMessage: error.message };
   }
   rethrowBug(error);
-  const code = errorCodeOf(error);
-  const name = code in PASSING
+  const name = errorNameOf(errorCodeOf(error), side);
+  return { errorCode: ERROR_CODES[name], errorMessage: wireMessage(error) };
+}
+
+/** Returns the name of the Kafka error for a broker error code. */
+export function errorNameOf(code: ErrorCode, side: Side): ErrorName {
+  return code in PASSING
     ? PASSING[code as keyof typeof PASSING][side]
     : FINAL[code as keyof typeof FINAL];
-  return { errorCode: ERROR_CODES[name], errorMessage: wireMessage(error) };
 }
 
 /** Returns only the error code. `null` maps to NONE. */

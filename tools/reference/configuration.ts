@@ -1,0 +1,79 @@
+/**
+ * Renders the flags of `walrus serve` and the settings of all scopes.
+ *
+ * @module
+ */
+
+import { allSettings } from "../../cli/all_settings.ts";
+import { makeServeCommand } from "../../cli/serve_options.ts";
+import { defaultTextOf, flagOf, LONG_MAX } from "../../server/common/mod.ts";
+import { blocks, code, sentence, table } from "./markdown.ts";
+
+type Setting = ReturnType<typeof allSettings>[number];
+
+/** Returns the sections of configuration.md, by name. */
+export function settingSections(): Record<string, string> {
+  const settings = allSettings();
+  const describe = (isIncluded: (setting: Setting) => boolean) =>
+    blocks(...settings.filter((one) => !one.isIgnored && isIncluded(one)).map(settingSection));
+  const ignored = settings.filter(({ isIgnored }) => isIgnored);
+  const topicDefaults = new Map(
+    settings.flatMap(({ name, nodeDefault }) => nodeDefault ? [[nodeDefault, name]] : []),
+  );
+  const isTopicDefault = ({ name, scope, variable }: Setting) =>
+    scope === "node" && variable === undefined && topicDefaults.has(name);
+  return {
+    "flags": flagTable(),
+    "node-settings": describe((one) => one.scope === "node" && !isTopicDefault(one)),
+    "topic-defaults": table(
+      ["Node setting", "Topic setting"],
+      settings.filter(isTopicDefault).map((
+        { name },
+      ) => [code(name), code(topicDefaults.get(name)!)]),
+    ),
+    "process-settings": describe(({ scope }) => scope === "process"),
+    "topic-settings": describe(({ scope }) => scope === "topic"),
+    "group-settings": describe(({ scope }) => scope === "group"),
+    "ignored-settings": table(
+      ["Setting", "Scope", "Description"],
+      ignored.map(({ description, name, scope }) => [code(name), scope, sentence(description)]),
+    ),
+  };
+}
+
+function flagTable(): string {
+  const rows = makeServeCommand().options.map((option) => [
+    code(option.flags),
+    option.defaultValue === undefined ? "" : code(`${option.defaultValue}`),
+    sentence(option.description) +
+    (option.argChoices ? ` One of ${option.argChoices.map(code).join(", ")}.` : ""),
+  ]);
+  return table(["Flag", "Default", "Description"], rows);
+}
+
+function settingSection(setting: Setting): string {
+  const { description, hasFlag, isReadOnly, name, nodeDefault, scope, type, variable } = setting;
+  const facts = {
+    "Default": defaultOf(setting),
+    "Valid values": type.validValues
+      .replace(new RegExp(`from (-?\\d+) to (${LONG_MAX}|${Number.MAX_SAFE_INTEGER})`), "≥ $1"),
+    "Unit": type.unit,
+    "Default for new topics": nodeDefault && `the node setting ${code(nodeDefault)}`,
+    "Update mode": scope === "node" && (isReadOnly ? "read-only" : "dynamic"),
+    "Flag": hasFlag && code(flagOf(setting)),
+    "Environment variable": scope === "node" && variable && code(variable),
+  };
+  return blocks(
+    `### ${code(scope === "process" ? variable! : name)}`,
+    sentence(description),
+    Object.entries(facts).flatMap(([label, text]) => text ? [`- ${label}: ${text}`] : []).join("\n"),
+    scope !== "node" && scope !== "process" && isReadOnly ? "This setting is read-only." : "",
+  );
+}
+
+function defaultOf(setting: Setting): string | undefined {
+  const text = defaultTextOf(setting);
+  if (text === undefined) return undefined;
+  if (text === LONG_MAX) return `${code(text)} (unlimited)`;
+  return text === "" ? "none" : code(text);
+}
