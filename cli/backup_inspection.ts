@@ -27,8 +27,8 @@ import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.
 import {
   bytesText,
   lossesOf,
-  offerOf,
   restorePointLine,
+  suggestionOf,
   warningsOf,
   withPlan,
 } from "./opened_backup.ts";
@@ -56,9 +56,9 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       `from ${isoText(restorePoints[0]!.timeMs)} to ${isoText(restorePoints.at(-1)!.timeMs)}\n`,
       ...warningsOf(plan),
     ].join(""));
-    const losses = lossesOf(plan, await findMissing(plan), { isInPart: true });
+    const losses = lossesOf(plan, await findMissing(plan), { isPartial: true });
     parts.output.out(losses.join(""));
-    if (losses.length > 0) parts.output.out(await offerOf(plan, flags.topic));
+    if (losses.length > 0) parts.output.out(await suggestionOf(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -83,7 +83,7 @@ export function verifyBackup(
         }
       }
     });
-    const losses = lossesOf(plan, holes, { isInPart: true });
+    const losses = lossesOf(plan, holes, { isPartial: true });
     const corruptObjects = [...records.lostObjects], time = isoText(restorePoint.timeMs);
     const report = { clusterId, time, bytes, holes, lostOffsetsSegments, corruptObjects };
     const lines = [
@@ -93,7 +93,7 @@ export function verifyBackup(
       ...losses.length > 0 ? losses : ["No problems found: all data is readable.\n"],
     ];
     output.out(flags.json ? `${JSON.stringify(report, null, 2)}\n` : lines.join(""));
-    if (losses.length > 0 && !flags.json) output.out(await offerOf(plan));
+    if (losses.length > 0 && !flags.json) output.out(await suggestionOf(plan));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -122,7 +122,7 @@ export function dumpBackup(
     buffered.flush();
     const losses = lossesOf(plan, holes);
     if (unreadable > 0) {
-      losses.push(`${unreadable} more are in batches that can't be decompressed\n`);
+      losses.push(`${unreadable} more messages are in batches that can't be decompressed\n`);
     }
     const summary = `${count} messages as of ${isoText(plan.restorePoint.timeMs)}\n`;
     output.error([summary, ...warningsOf(plan), ...losses].join(""));

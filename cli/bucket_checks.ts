@@ -128,7 +128,7 @@ class BucketChecks {
 
   async #checkSmall(): Promise<void> {
     const bytes = patternOf(SMALL_BYTES);
-    await this.#mustHave(await this.#put(SMALL, bytes), bytes);
+    await this.#verifyObject(await this.#put(SMALL, bytes), bytes);
   }
 
   async #checkMissing(): Promise<void> {
@@ -140,14 +140,14 @@ class BucketChecks {
 
   async #checkOverwrite(): Promise<void> {
     for (const bytes of [patternOf(20), patternOf(10), patternOf(0)]) {
-      await this.#mustHave(await this.#put("overwritten", bytes), bytes);
+      await this.#verifyObject(await this.#put("overwritten", bytes), bytes);
     }
   }
 
   async #checkCreateOnly(): ReturnType<Check> {
     const name = await this.#put("created", patternOf(10), { isCreateOnly: true });
     if (await failsWith("exists", this.#put("created", patternOf(20), { isCreateOnly: true }))) {
-      return await this.#mustHave(name, patternOf(10));
+      return await this.#verifyObject(name, patternOf(10));
     }
     return {
       text: "the object store ignores If-None-Match and overwrites the object",
@@ -210,7 +210,7 @@ class BucketChecks {
   async #checkLarge(): Promise<void> {
     const bytes = patternOf(LARGE_BYTES);
     const name = await this.#put("large", bytes, { isCreateOnly: true });
-    await this.#mustHave(name, bytes);
+    await this.#verifyObject(name, bytes);
     const ranges: ObjectRange[] = [
       { start: 1, length: 100 },
       { start: LARGE_BYTES - 1024 * 1024 - 50, length: 100 }, // across two parts
@@ -218,9 +218,9 @@ class BucketChecks {
       { start: LARGE_BYTES, length: 100 },
       { last: 100 },
     ];
-    for (const range of ranges) await this.#mustRead(name, { bytes, range });
+    for (const range of ranges) await this.#verifyRange(name, { bytes, range });
     const range = { last: 2 * SMALL_BYTES };
-    await this.#mustRead(this.#nameOf(SMALL), { bytes: patternOf(SMALL_BYTES), range });
+    await this.#verifyRange(this.#nameOf(SMALL), { bytes: patternOf(SMALL_BYTES), range });
   }
 
   /** Copies the large object, or the small one if the large upload failed. */
@@ -228,7 +228,7 @@ class BucketChecks {
     const large = await this.#store.head(this.#nameOf("large")), name = this.#nameOf("copy");
     this.#written.add(name);
     await this.#store.copy(large?.name ?? this.#nameOf(SMALL), name);
-    await this.#mustHave(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
+    await this.#verifyObject(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
   }
 
   /** Each object has its own prefix, so both the object listing and the prefix listing need a second page. */
@@ -261,9 +261,9 @@ class BucketChecks {
   }
 
   /** Returns the object's full name. */
-  async #put(short: string, bytes: Uint8Array, options = {}): Promise<string> {
+  async #put(relativeName: string, bytes: Uint8Array, options = {}): Promise<string> {
     this.#options.signal?.throwIfAborted();
-    const name = this.#nameOf(short), isNew = !this.#written.has(name);
+    const name = this.#nameOf(relativeName), isNew = !this.#written.has(name);
     this.#written.add(name);
     await this.#store.put(name, bytes, options).catch((error) => {
       if (isNew && isObjectStoreError(error, "denied")) this.#written.delete(name);
@@ -272,13 +272,13 @@ class BucketChecks {
     return name;
   }
 
-  async #mustHave(name: string, bytes: Uint8Array): Promise<void> {
+  async #verifyObject(name: string, bytes: Uint8Array): Promise<void> {
     const lengthBytes = (await this.#store.head(name))?.lengthBytes ?? "no";
     expect(lengthBytes === bytes.length, `HEAD reports ${lengthBytes} bytes, not ${bytes.length}`);
-    await this.#mustRead(name, { bytes, range: { bytesMax: LARGE_BYTES } });
+    await this.#verifyRange(name, { bytes, range: { bytesMax: LARGE_BYTES } });
   }
 
-  async #mustRead(
+  async #verifyRange(
     name: string,
     { bytes, range }: { bytes: Uint8Array; range: ObjectRange },
   ): Promise<void> {
@@ -318,7 +318,7 @@ async function failsWith(kind: ObjectStoreErrorKind, call: Promise<unknown>): Pr
   });
 }
 
-/** Runs the calls concurrently. After an error it waits for the calls in flight, so no write follows the cleanup. */
+/** Runs the calls concurrently. After an error it waits for the calls in flight, so none writes after the cleanup. */
 async function inParallel<T>(items: T[], call: (item: T) => Promise<unknown>): Promise<void> {
   for (let at = 0; at < items.length; at += REQUESTS_IN_FLIGHT) {
     const results = await Promise.allSettled(items.slice(at, at + REQUESTS_IN_FLIGHT).map(call));

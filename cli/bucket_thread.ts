@@ -112,7 +112,7 @@ class BucketThread {
   }
 
   async call<Result>(method: BucketMethod, request: Request): Promise<Result> {
-    if (this.#isClosed) throw new ObjectStoreError("unavailable", "the bucket is closed");
+    if (this.#isClosed) throw new ObjectStoreError("unavailable", "the bucket client is closed");
     const id = this.#nextId++;
     const call: Call = { ...request, ...Promise.withResolvers() };
     this.#calls.set(id, call);
@@ -131,7 +131,7 @@ class BucketThread {
 
   close(): void {
     this.#isClosed = true;
-    this.#end("the bucket is closed");
+    this.#end("the bucket client is closed");
   }
 
   async #start(): Promise<Worker> {

@@ -21,19 +21,20 @@ export interface CertificateWatchParts {
 }
 
 /** Logs a warning if the certificate has expired or expires soon. */
-export function warnOfEnd({ clock, endMs, logger }: CertificateWatchParts): void {
+export function warnIfExpiring({ clock, endMs, logger }: CertificateWatchParts): void {
   if (endMs() - clock.wallMs() >= SOON_MS) return;
-  logger.log("warn", "TLS certificate expires soon or has expired: renew it and send SIGHUP", {
+  const state = endMs() <= clock.wallMs() ? "has expired" : "expires soon";
+  logger.log("warn", `TLS certificate ${state}: renew it and send SIGHUP`, {
     expiry: new Date(endMs()).toISOString(),
   });
 }
 
 /**
- * Checks the expiry once a day. A node can outlive its certificate, and loads a new one only on SIGHUP.
+ * Checks the expiry once a day, because a node can outlive its certificate. It loads a new certificate only on SIGHUP.
  */
 export function watchCertificate(parts: CertificateWatchParts): Timer {
   const check = () => {
-    warnOfEnd(parts);
+    warnIfExpiring(parts);
     timer = parts.clock.after(DAY_MS, check);
   };
   let timer = parts.clock.after(DAY_MS, check);
@@ -58,7 +59,7 @@ export interface Identity {
  *
  * @throws {FailureError}
  */
-export function identityIn(files: { certificate: string; key: string }): Identity {
+export function parseIdentity(files: { certificate: string; key: string }): Identity {
   const certificate = (files.certificate.match(CERTIFICATES) ?? []).join("\n");
   const endMs = endMsOf(certificate);
   if (endMs === null) {

@@ -6,7 +6,7 @@ import { inFolder, testThatNeeds } from "../tests/helpers/world/mod.ts";
 import { secureContextOf } from "../world/real/secured_connection.ts";
 import type { Logger } from "../world/mod.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
-import { identityIn, watchCertificate } from "./certificate.ts";
+import { parseIdentity, watchCertificate } from "./certificate.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -45,15 +45,18 @@ Deno.test("watchCertificate() warns daily in the last 30 days, until the certifi
   assert.equal(days.length, 3);
 });
 
-Deno.test("identityIn() rejects a mismatched, missing or encrypted key", () => {
+Deno.test("parseIdentity() rejects a mismatched, missing or encrypted key", () => {
   const none = "-----BEGIN CERTIFICATE-----\nbm90IG9uZQ==\n-----END CERTIFICATE-----\n";
   for (const certificate of [none, "-----BEGIN"]) {
-    throws(() => identityIn({ certificate, key: "" }), /--tls-cert file contains no certificate/);
+    throws(
+      () => parseIdentity({ certificate, key: "" }),
+      /--tls-cert file contains no certificate/,
+    );
   }
   const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const exported = (more = {}) =>
     privateKey.export({ type: "pkcs8", format: "pem", ...more }).toString();
-  const find = (key: string) => () => identityIn({ certificate: CERTIFICATE, key });
+  const find = (key: string) => () => parseIdentity({ certificate: CERTIFICATE, key });
   throws(find(exported()), /doesn't match the certificate/);
   throws(find(CERTIFICATE), /contains no private key/);
   const encrypted = exported({ cipher: "aes-256-cbc", passphrase: "x" });
@@ -64,7 +67,7 @@ Deno.test("identityIn() rejects a mismatched, missing or encrypted key", () => {
 });
 
 testThatNeeds("openssl")(
-  "identityIn() finds the certificate and key in one file, and ignores other content",
+  "parseIdentity() finds the certificate and key in one file, and ignores other content",
   async () => {
     await inFolder(async (folder) => {
       const { certificate, key } = await makeCertificates(folder);
@@ -78,7 +81,7 @@ testThatNeeds("openssl")(
         `${secret}${pem}`.replaceAll("\n", "\r\n"),
       ];
       for (const text of texts) {
-        const identity = identityIn({ certificate: text, key: text });
+        const identity = parseIdentity({ certificate: text, key: text });
         // A node uses them in the same way.
         secureContextOf(identity);
         deepStrictEqual(identity.endMs > Date.now(), true);

@@ -28,7 +28,7 @@ export async function runCheckBucket(
     output.error(`Deleting ${url}/${folder}/. Send a second signal to exit immediately.\n`);
     interrupt.abort();
   };
-  const leftover = newUnfinishedFolder(url);
+  const leftover = newStagingDirectory(url);
   const findings: StoreFinding[] = [];
   for (const signal of SIGNALS) Deno.addSignalListener(signal, onSignal);
   try {
@@ -55,7 +55,7 @@ export async function runCheckBucket(
  * Returns the staging directory that a directory store will create, or `null`. The check must remove it afterwards,
  * because a node couldn't write to it if root ran the check.
  */
-function newUnfinishedFolder(url: string): string | null {
+function newStagingDirectory(url: string): string | null {
   const path = `${url.slice("file://".length)}/${UNFINISHED}`;
   return url.startsWith("file://") && !existsSync(path) ? path : null;
 }

@@ -30,19 +30,21 @@ export async function prepareDataDirectory(
   logFiles: readonly (string | null)[],
   mountTables: typeof MOUNT_TABLES = MOUNT_TABLES,
 ): Promise<void> {
-  const absent = await isUsed(dataDir) ? undefined : await findUnmounted(dataDir, mountTables);
-  if (absent !== undefined) {
+  const unmountedPath = await isUsed(dataDir)
+    ? undefined
+    : await findUnmounted(dataDir, mountTables);
+  if (unmountedPath !== undefined) {
     throw new FailureError(
-      `The data directory ${dataDir} is empty and its disk isn't mounted: ${absent} is listed in ${mountTables.configured}. ` +
+      `The data directory ${dataDir} is empty and its disk isn't mounted: ${unmountedPath} is listed in ${mountTables.configured}. ` +
         `Mount the disk, or choose another directory with --data-dir <path>.`,
     );
   }
   const logNames = logFiles.filter((path) => path !== null)
     .map((path) => relative(resolve(dataDir), resolve(path)));
-  const strange = await findUnexpectedFile(dataDir, logNames);
-  if (strange !== undefined) {
+  const unexpectedFile = await findUnexpectedFile(dataDir, logNames);
+  if (unexpectedFile !== undefined) {
     throw new FailureError(
-      `The data directory ${dataDir} contains unrelated files (${strange}) and no Walrus data. ` +
+      `The data directory ${dataDir} contains unrelated files (${unexpectedFile}) and no Walrus data. ` +
         `Choose an empty or new directory with --data-dir <path>.`,
     );
   }
@@ -110,10 +112,10 @@ async function findUnexpectedFile(
   } catch {
     return undefined; // missing or unreadable; opening the log store reports the reason
   }
-  const mayBeOurs = (name: string) =>
+  const isExpectedFile = (name: string) =>
     name.startsWith(".") || name === "lost+found" || logNames.includes(name) || isNodeFile(name);
-  const strange = names.find((name) => !mayBeOurs(name));
-  return strange === undefined || await isUsed(dataDir) ? undefined : strange;
+  const unexpectedFile = names.find((name) => !isExpectedFile(name));
+  return unexpectedFile === undefined || await isUsed(dataDir) ? undefined : unexpectedFile;
 }
 
 /** Returns whether a node has used the directory. */

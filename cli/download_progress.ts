@@ -40,11 +40,11 @@ export async function withProgress<T>(
 export function progressText(
   { bytesPerMs, done, totalBytes }: { done: number; totalBytes: number; bytesPerMs: number },
 ): string {
-  const share = Math.min(1, done / Math.max(1, totalBytes));
-  const bar = "#".repeat(Math.floor(share * BAR_CHARS)).padEnd(BAR_CHARS);
+  const fraction = Math.min(1, done / Math.max(1, totalBytes));
+  const bar = "#".repeat(Math.floor(fraction * BAR_CHARS)).padEnd(BAR_CHARS);
   const rateText = bytesPerMs > 0
     ? `, ${bytesText(bytesPerMs * 1000)}/s, ${durationText((totalBytes - done) / bytesPerMs)} left`
     : "";
-  const percent = `${Math.floor(100 * share)}`.padStart(3);
+  const percent = `${Math.floor(100 * fraction)}`.padStart(3);
   return `[${bar}] ${percent} %  ${bytesText(done)} of ${bytesText(totalBytes)}${rateText}`;
 }

@@ -30,7 +30,7 @@ import { openDisk } from "../storage/disk/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { EXIT, FailureError, type Output, type Paint, type SegmentRange } from "./common/mod.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
-import { mustBeStore } from "./verify.ts";
+import { requireDataDirectory } from "./verify.ts";
 
 /** Size of the output buffer. One system call per message would cost more than reading the message. */
 const WRITE_BYTES = 64 * 1024;
@@ -50,7 +50,7 @@ export interface DumpFlags extends FormatFlags {
  */
 export async function runDump(topic: string, flags: DumpFlags, output: Output): Promise<number> {
   const { dataDir } = flags;
-  await mustBeStore(dataDir);
+  await requireDataDirectory(dataDir);
   const disk = await openDisk({ directory: dataDir, isReadOnly: true });
   const buffered = new BufferedOutput(output);
   const print = messagePrinter(buffered, flags);
@@ -75,7 +75,8 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     });
   let report: VerifyReport | null;
   try {
-    // After the first transactional batch, this pass only collects markers. A second pass prints the remainder.
+    // The first pass prints records until it finds a transactional batch. From there on it only collects transaction
+    // markers, and a second pass prints the remaining records.
     let printed = 0, hasTransactions = false;
     report = await read((log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
@@ -106,7 +107,7 @@ function producerOf(
 
 /** Tracks transaction outcomes. The producer's next marker determines the outcome of a batch. */
 class Outcomes {
-  /** Markers by {@link producerOf} key: whether each is an abort, and how many the second pass has read. */
+  /** Transaction markers by {@link producerOf} key: which are aborts, and how many the second pass has read. */
   readonly #markers: Map<string, { areAborts: boolean[]; passed: number }> = new Map();
 
   /** Records a transaction marker. Called for each record in the first pass. */
@@ -180,11 +181,13 @@ function describe(
     .map(({ log, firstPosition, endPosition }) =>
       `\n${log}: positions ${firstPosition} to ${endPosition - 1} can't be read`
     );
-  if (unreadable > 0) lost.push(`\n${unreadable} more are in batches that can't be decompressed`);
-  if (aborted > 0) lost.push(`\n${aborted} more were aborted`);
+  if (unreadable > 0) {
+    lost.push(`\n${unreadable} more messages are in batches that can't be decompressed`);
+  }
+  if (aborted > 0) lost.push(`\n${aborted} more messages were aborted`);
   if (undecided > 0) {
     lost.push(
-      `\n${undecided} of them are in transactions with no marker on this disk, and may have been aborted`,
+      `\n${undecided} printed messages are in transactions with no marker on this disk, and may have been aborted`,
     );
   }
   return `${count} messages${location}${lost.join("")}${absent}`;

@@ -115,7 +115,7 @@ Deno.test("runDump() prints all kinds of messages, with all their fields in JSON
   await disk.close();
   const plain = await dump("logs", { dataDir });
   assert.equal(plain.out, "timed\nv\n");
-  const lost = "1 more are in batches that can't be decompressed";
+  const lost = "1 more messages are in batches that can't be decompressed";
   assert.equal(plain.error, `2 messages of segment 1\n${lost}\n`);
   assert.equal(plain.code, 1);
   const json = await dump("logs", { dataDir, json: true });
@@ -200,6 +200,9 @@ Deno.test("runDump() omits aborted messages, and counts the messages of open tra
   await disk.close();
   const { error, out } = await dump("logs", { dataDir });
   assert.equal(out, "plain\nkept\nnext\nopen\n");
-  assert.match(error, /^4 messages .*\n1 more were aborted\n1 of them are in transactions/);
+  assert.match(
+    error,
+    /^4 messages .*\n1 more messages were aborted\n1 printed messages are in transactions/,
+  );
   await Deno.remove(dataDir, { recursive: true });
 });

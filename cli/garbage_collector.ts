@@ -1,6 +1,7 @@
 /**
  * Controls V8's garbage collector and glibc's allocator. V8's GC flags work only on the runtime's command line, so this
- * module triggers collections by allocating a large buffer (a ballast). It is never touched, so it isn't resident.
+ * module triggers collections by allocating a large buffer (a ballast). The ballast is never read or written, so it
+ * uses no physical memory.
  *
  * @module
  */
@@ -25,23 +26,23 @@ const M_TRIM_THRESHOLD = -1, M_MMAP_THRESHOLD = -3;
 /** The mmap threshold. It exceeds the size of typical reads and requests. */
 const MAPPED_BYTES_MIN = 2 * MIB;
 /** The trim threshold: free memory that glibc retains at the top of an arena. */
-const KEPT_BYTES_MAX = 8 * MIB;
+const TRIM_THRESHOLD_BYTES = 8 * MIB;
 /** Time after which a requested collection is considered finished. V8 may never have started it. */
 const COLLECTION_MS_MAX = 2000;
 
-/** Triggers collections and detects their end. `serve` creates it for `watchMemory` and `watchOldGarbage`. */
+/** Triggers collections and detects their end. `serve` creates it for `watchMemory` and `monitorOldGeneration`. */
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
-  /** Objects whose finalization signals the end of a collection. They age here until they reach the old generation. */
+  /** Objects whose finalization signals the end of a collection. This array retains them until V8 has tenured them. */
   readonly #sentinels = [{}, {}, {}];
   readonly #ends = new FinalizationRegistry<null>(() => {
-    this.#isNearLimit ||= this.#begunMs === null;
-    this.#begunMs = null;
+    this.#isNearLimit ||= this.#startedMs === null;
+    this.#startedMs = null;
     this.#dropSentinel();
   });
   /** Start time of the current collection, or `null` if there is none. */
-  #begunMs: number | null = null;
-  /** Whether V8 has started a collection on its own. If so, it is near its limit and may be marking at any time. */
+  #startedMs: number | null = null;
+  /** Whether V8 has started a collection on its own. If so, the heap is near its limit, and marking may be active. */
   #isNearLimit = false;
 
   constructor() {
@@ -50,7 +51,7 @@ export class GarbageCollector {
 
   /** Whether a collection started by {@link begin} is in progress. */
   get isCollecting(): boolean {
-    return this.#begunMs !== null && performance.now() - this.#begunMs < COLLECTION_MS_MAX;
+    return this.#startedMs !== null && performance.now() - this.#startedMs < COLLECTION_MS_MAX;
   }
 
   /** Frees short-lived buffers. Takes a few milliseconds, regardless of the heap size. */
@@ -58,7 +59,10 @@ export class GarbageCollector {
     if (!this.isCollecting) withBallast(YOUNG_BYTES, () => new ArrayBuffer(EXTERNAL_BYTES));
   }
 
-  /** Collects the young generation if it exceeds `bytesMax`. V8 grows it to 64 MiB; unused pages aren't resident. */
+  /**
+   * Collects the young generation if it uses more than `bytesMax`. V8 grows this generation to 64 MiB, but pages that
+   * are never used don't become resident.
+   */
   limitYoung(bytesMax: number): void {
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");
     if ((young?.space_used_size ?? 0) > bytesMax) this.collectYoung();
@@ -68,8 +72,8 @@ export class GarbageCollector {
   begin(): void {
     if (this.isCollecting) return;
     // The previous ballast was too small to trigger a collection.
-    if (this.#begunMs !== null) this.#isNearLimit = false;
-    this.#begunMs = performance.now();
+    if (this.#startedMs !== null) this.#isNearLimit = false;
+    this.#startedMs = performance.now();
     const { external, heapTotal, heapUsed } = Deno.memoryUsage();
     const headroomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal -
       external;
@@ -107,7 +111,7 @@ export function trimMalloc(): void {
 export function unmapLargeBuffers(): void {
   const libc = openLibc({ mallopt: { parameters: ["i32", "i32"], result: "i32" } });
   libc?.symbols.mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
-  libc?.symbols.mallopt(M_TRIM_THRESHOLD, KEPT_BYTES_MAX);
+  libc?.symbols.mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
   libc?.close();
 }
 

@@ -11,11 +11,11 @@ import { readTextOrNull } from "../world/real/mod.ts";
 
 const MIB = 1024 * 1024;
 /** Default fraction of host memory for a node. The remainder is left for the page cache and other processes. */
-const MACHINE_FRACTION = 1 / 2;
+const HOST_FRACTION = 1 / 2;
 
 /** The memory limits of the process, in bytes. */
 export interface MemoryLimits {
-  readonly machineBytes: number;
+  readonly hostBytes: number;
   /** `Infinity` if no cgroup sets a limit. */
   readonly cgroupBytes: number;
 }
@@ -25,7 +25,7 @@ export type ReadText = (path: string) => string | null;
 
 /** Reads the limits of this process. */
 export function readMemoryLimits(): MemoryLimits {
-  return { machineBytes: totalmem(), cgroupBytes: cgroupLimitBytes(readTextOrNull) };
+  return { hostBytes: totalmem(), cgroupBytes: cgroupLimitBytes(readTextOrNull) };
 }
 
 /**
@@ -63,16 +63,16 @@ export function cgroupLimitBytes(read: ReadText): number {
  */
 export function chooseMemoryBytes(
   flagBytes: number | null,
-  { cgroupBytes, logger, machineBytes }: MemoryLimits & { logger: Logger },
+  { cgroupBytes, logger, hostBytes }: MemoryLimits & { logger: Logger },
 ): number {
   const [wantedBytes, source] = flagBytes !== null
     ? [flagBytes, "--memory"]
-    : cgroupBytes < machineBytes
+    : cgroupBytes < hostBytes
     ? [cgroupBytes, "cgroup limit"]
-    : [MACHINE_FRACTION * machineBytes, "half of host memory"];
+    : [HOST_FRACTION * hostBytes, "half of host memory"];
   const bytes = Math.max(MEMORY_BYTES_MIN, MIB * Math.floor(wantedBytes / MIB));
   logger.log("info", `Memory budget: ${mibText(bytes)}`, { source });
-  const limitBytes = Math.min(cgroupBytes, machineBytes);
+  const limitBytes = Math.min(cgroupBytes, hostBytes);
   if (bytes > limitBytes) {
     const advice = limitBytes < MEMORY_BYTES_MIN
       ? `raise the limit to at least ${mibText(MEMORY_BYTES_MIN)}`

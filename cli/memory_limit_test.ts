@@ -45,7 +45,7 @@ Deno.test("chooseMemoryBytes() uses the flag, the cgroup limit or half the RAM, 
   const choose = (flagMib: number | null, cgroupMib: number) => {
     const levels: string[] = [];
     const logger: Logger = { ...silentLogger, log: (level) => void levels.push(level) };
-    const limits = { cgroupBytes: cgroupMib * MIB, machineBytes: 8192 * MIB, logger };
+    const limits = { cgroupBytes: cgroupMib * MIB, hostBytes: 8192 * MIB, logger };
     return [chooseMemoryBytes(flagMib && flagMib * MIB, limits) / MIB, levels.includes("warn")];
   };
   assert.deepEqual(choose(null, Infinity), [4096, false]);

@@ -1,9 +1,12 @@
 /**
  * Keeps the process, including uncollected garbage, within the memory budget (docs/internals/memory.md).
  *
- * Memory shares bound only live data. V8 schedules collections by heap size and frees buffers only then, and glibc
- * retains freed memory. Neither is aware of the budget. So this module monitors the resident size of the process,
- * including worker threads. Near the budget it throttles allocation-heavy work, so that V8 can collect incrementally.
+ * The server's memory limits bound only live data. V8 schedules collections by heap size and frees buffers only during
+ * a collection, and glibc retains freed memory. Neither is aware of the budget. So this module monitors the resident
+ * size of the process, including worker threads. Near the budget it throttles allocation-heavy work, so that V8 can
+ * collect incrementally.
+ *
+ * A "large step" is a scheduler task that allocates megabytes, such as processing one large message.
  *
  * @module
  */
@@ -30,11 +33,11 @@ const TIGHT_FROM = 0.78;
 /** Above this fraction there is no headroom for a large step. Processing a 16 MiB message can use 70 MiB. */
 const PRESSURE_FROM = 0.89;
 /**
- * A large step still fits while unevictable memory is below the fraction `below`. The kernel may have to evict code
- * pages for it, so such steps are delayed by `pauseMs`.
+ * A large step may still run while unevictable memory is below the budget fraction `below`. The kernel may have to
+ * evict code pages to make room, so the next large step is delayed by up to `pauseMs`.
  */
 const EVICTION = { below: 0.82, pauseMs: 5000 } as const;
-/** Growth that triggers an incremental collection while there is no headroom. */
+/** Growth, as a fraction of the budget, that triggers an incremental collection while there is no headroom. */
 const PRESSURE_GROWTH = 0.025;
 /**
  * Time without headroom after which a full collection runs, which also shrinks the V8 heap. ⛔ It must be shorter than
@@ -71,7 +74,7 @@ export interface MemorySample {
 }
 
 /** The action to take after a measurement. */
-export interface Remedy {
+export interface MemoryAction {
   readonly collection: Collection | null;
   readonly throttle: Throttle;
 }
@@ -86,9 +89,9 @@ export class MemoryPressure {
   /** Type of the last collection. Cleared by the first measurement after it ends. */
   #last: Collection | null = null;
   #wasStopped = false;
-  /** Deadline for a full collection. `null` if there is headroom; `Infinity` if one has run and didn't help. */
+  /** Deadline for a full collection. `null` if there is headroom; `Infinity` if a full collection freed too little. */
   #pressureDueMs: number | null = null;
-  /** Whether a second collection is needed, because the step that triggered the first one still held its memory. */
+  /** Whether to repeat a collection, because the task that triggered it was still using its memory at the time. */
   #isFollowUpDue = false;
 
   constructor(budgetBytes: number) {
@@ -96,7 +99,7 @@ export class MemoryPressure {
   }
 
   /** Processes a measurement, and returns the action to take. */
-  remedyFor(sample: MemorySample): Remedy {
+  actionFor(sample: MemorySample): MemoryAction {
     const { isCollecting, nowMs, residentBytes } = sample;
     if (isCollecting) this.#sweepEndMs = nowMs + SWEEP_MS;
     const collection = this.#choose(sample);
@@ -114,7 +117,7 @@ export class MemoryPressure {
     return { collection, throttle: { isStopped, afterLargeStepMs } };
   }
 
-  /** Returns the delay until the next measurement, short enough that the first threshold can't be crossed earlier. */
+  /** Returns the delay until the next measurement. At peak growth, memory can't reach the lowest threshold sooner. */
   intervalMs(residentBytes: number): number {
     const freeBytes = COLLECTIONS.young.from * this.#budgetBytes - residentBytes;
     return Math.max(INTERVAL_MS.min, Math.min(INTERVAL_MS.max, freeBytes / BYTES_PER_MS));
@@ -149,7 +152,8 @@ export class MemoryPressure {
       this.#isFollowUpDue = false;
       if (isTight) return "incremental";
     }
-    // ⛔ Let stopped work run for one interval before the next collection. Otherwise other garbage could starve it.
+    // ⛔ Let throttled work run for one interval before the next collection. Otherwise garbage from other work could
+    // trigger one collection after another, and the throttled work would starve.
     return (isYoungDue || isIncrementalDue) && !this.#wasStopped ? "young" : null;
   }
 
@@ -183,7 +187,7 @@ export function watchMemory(
     const { rss } = Deno.memoryUsage();
     const fileBytes = rss >= PRESSURE_FROM * budgetBytes ? readFileBytes() : 0;
     const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: collector.isCollecting };
-    const { collection, throttle } = pressure.remedyFor(sample);
+    const { collection, throttle } = pressure.actionFor(sample);
     turns.throttle(throttle);
     if (collection !== null) {
       if (!isUnmapping) unmapLargeBuffers();

@@ -11,7 +11,7 @@ class Process {
 
   measure(residentMib: number, more: Partial<MemorySample> = {}) {
     const sample = { residentBytes: residentMib * MIB, fileBytes: 0, isCollecting: false };
-    return this.#pressure.remedyFor({ ...sample, nowMs: this.#nowMs += INTERVAL_MS, ...more });
+    return this.#pressure.actionFor({ ...sample, nowMs: this.#nowMs += INTERVAL_MS, ...more });
   }
 
   collections(residentMib: readonly number[]) {

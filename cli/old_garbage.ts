@@ -2,7 +2,8 @@
  * Makes V8 collect the old generation earlier.
  *
  * By default V8 lets the old generation grow to as much as four times the live data. With 10,000 partitions under load
- * that adds hundreds of MiB, including referenced buffers. V8's flag for this works only on the runtime's command line.
+ * that adds hundreds of MiB of garbage, including the buffers that dead objects reference. The V8 flag that limits this
+ * growth works only on the runtime's command line, so this module triggers the collections itself.
  *
  * @module
  */
@@ -11,31 +12,34 @@ import { getHeapSpaceStatistics } from "node:v8";
 import { type GarbageCollector, trimMalloc } from "./garbage_collector.ts";
 
 const CHECK_INTERVAL_MS = 2000;
-/** The old generation must grow by both amounts before a collection, because the pause grows with the heap size. */
-const GROWTH = { bytes: 10 * 1024 * 1024, share: 1 / 8 } as const;
+/**
+ * Minimum growth of the old generation before a collection: both `bytes`, and `ratio` times its size. The ratio makes
+ * collections of a large heap rarer, because their pauses are longer.
+ */
+const GROWTH = { bytes: 10 * 1024 * 1024, ratio: 1 / 8 } as const;
 /** Minimum number of checks between two collections. */
 const CHECKS_MIN = 3;
 
-/** Decides when a collection is worth its pause. */
-export class GarbageWatch {
+/** Decides when the old generation has grown enough to justify a GC pause. */
+export class OldGenGcTrigger {
   /** Smallest size of the old generation since the last collection was requested. */
-  #leastBytes = Infinity;
+  #minBytes = Infinity;
   #checks = 0;
 
   /** Returns whether a collection is due. Call it periodically with the size of the old generation. */
   isDue(oldBytes: number): boolean {
-    const least = this.#leastBytes = Math.min(this.#leastBytes, oldBytes);
-    const hasGrown = oldBytes - least >= Math.max(GROWTH.bytes, GROWTH.share * least);
+    const least = this.#minBytes = Math.min(this.#minBytes, oldBytes);
+    const hasGrown = oldBytes - least >= Math.max(GROWTH.bytes, GROWTH.ratio * least);
     if (++this.#checks < CHECKS_MIN || !hasGrown) return false;
-    this.#leastBytes = oldBytes;
+    this.#minBytes = oldBytes;
     this.#checks = 0;
     return true;
   }
 }
 
 /** Monitors the old generation until the process exits. The timer doesn't keep the process alive. */
-export function watchOldGarbage(collector: GarbageCollector): void {
-  const watch = new GarbageWatch();
+export function monitorOldGeneration(collector: GarbageCollector): void {
+  const watch = new OldGenGcTrigger();
   let wasDue = false;
   Deno.unrefTimer(setInterval(() => {
     if (wasDue) trimMalloc();

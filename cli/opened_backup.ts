@@ -60,16 +60,16 @@ export async function withPlan<T>(
         isCorrupt: true,
       });
       const advice = timeMs === null
-        ? `No earlier restore point is complete. The oldest one available for --at is ${
+        ? `No earlier restore point is complete. The oldest restore point available for --at is ${
           isoText(backup.restorePoints[0]!.timeMs)
-        } on.`
-        : offerText(timeMs);
+        }.`
+        : suggestionText(timeMs);
       throw new FailureError(`${error.message} ${advice}`);
     }
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error;
     const advice = error.kind === "archived"
-      ? " Restore the object from archive storage first. If it is an old segment, --download needed skips it."
+      ? " Restore the object from archive storage first. To leave old segments in the bucket instead, use --download needed."
       : error.advice === undefined
       ? ""
       : ` ${error.advice}.`;
@@ -94,26 +94,29 @@ export function warningsOf({ cursors, partitions }: RestorePlan): string[] {
   const silent = all.filter(({ status }) => status === "silent");
   const excluded = all.filter(({ info, status }) => status === "excluded" && info.index === 0);
   return [
-    ...few(
+    ...formatLimited(
       silent,
-      ({ info }) => `${info.name} was unresponsive at this restore point, so its data is older`,
+      ({ info }) => `${info.name} was unresponsive at this restore point, so its data is stale`,
     ),
-    ...few(excluded, ({ info }) => `${info.name} is empty: it has remote.storage.enable=false`),
+    ...formatLimited(
+      excluded,
+      ({ info }) => `${info.name} was not backed up, because it has remote.storage.enable=false`,
+    ),
   ].map((text) => `NOTE ${text}\n`);
 }
 
-/** Describes the data that is missing from the backup. With `isInPart`, each range may be only partly missing. */
+/** Describes the data that is missing from the backup. With `isPartial`, each range may be only partly missing. */
 export function lossesOf(
   { lostOffsetsSegments }: RestorePlan,
   holes: readonly Hole[],
-  { isInPart = false } = {},
+  { isPartial = false } = {},
 ): string[] {
-  const texts = few(holes, ({ endOffset, firstOffset, partition }) => {
+  const texts = formatLimited(holes, ({ endOffset, firstOffset, partition }) => {
     if (endOffset === firstOffset) {
       return `${partition}: the backup is missing producer or queue state at offset ${firstOffset}`;
     }
     const offsets = `offsets ${firstOffset} to ${endOffset - 1}`;
-    return `${partition}: the backup is missing ${isInPart ? "some or all of " : ""}${offsets}`;
+    return `${partition}: the backup is missing ${isPartial ? "some or all of " : ""}${offsets}`;
   });
   if (lostOffsetsSegments > 0) {
     texts.push("the backup is missing some offset commits: groups may resume from older offsets");
@@ -122,24 +125,24 @@ export function lossesOf(
 }
 
 /** Returns a line that suggests the latest complete restore point before an incomplete one, or "" if none exists. */
-export async function offerOf(
+export async function suggestionOf(
   { backup, restorePoint, records }: RestorePlan,
   topic?: string,
 ): Promise<string> {
   const search = { timeMs: restorePoint.timeMs, topic, lostObjects: records.lostObjects };
   const timeMs = await lastCompleteBefore(backup, search).catch((error) => {
-    // The command has already done its work, so an outage only suppresses the suggestion.
+    // The command has already done its work, so if the bucket is unavailable, only the suggestion is omitted.
     if (error instanceof ObjectStoreError) return null;
     throw error;
   });
-  return timeMs === null ? "" : `NOTE ${offerText(timeMs)}\n`;
+  return timeMs === null ? "" : `NOTE ${suggestionText(timeMs)}\n`;
 }
 
-function offerText(timeMs: number): string {
+function suggestionText(timeMs: number): string {
   return `The latest complete restore point before this one is --at ${isoText(timeMs)}`;
 }
 
-function few<T>(items: readonly T[], textOf: (item: T) => string): string[] {
+function formatLimited<T>(items: readonly T[], textOf: (item: T) => string): string[] {
   const more = items.length - WARNINGS_MAX;
   const texts = items.slice(0, WARNINGS_MAX).map(textOf);
   return more > 0 ? [...texts, `and ${grouped(more)} more`] : texts;

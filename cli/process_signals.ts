@@ -24,8 +24,8 @@ export class StopRequest extends Error {
 }
 
 /**
- * Installs the signal handlers on construction. Before that, a signal terminates the process. If the process is PID 1,
- * as in a container, the signal instead crashes it or is ignored.
+ * Installs the signal handlers on construction. Until the handlers are installed, a signal terminates the process. If
+ * the process is PID 1, as in a container, such an early signal either crashes the process or is ignored.
  */
 export class ProcessSignals {
   readonly #stop = new AbortController();

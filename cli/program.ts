@@ -26,7 +26,7 @@ import {
   addBackupOptions,
   type BackupFlags,
   makeRestoreCommand,
-  namesBackup,
+  selectsBackup,
 } from "./restore_command.ts";
 import type { ServeFlags } from "./serve_options.ts";
 import { workerInSource, type WorkerSource } from "./workers.ts";
@@ -159,9 +159,9 @@ export async function makeProgram(
     .addArgument(new Argument("<shell>").choices(SHELLS))
     .addHelpText("after", COMPLETIONS_HELP)
     .action((shell: string) => output.out(completionsFor(shell, program)));
-  const complain = (line: string, command: Command) =>
+  const printError = (line: string, command: Command) =>
     output.error(`walrus: ${line} (see ${pathOf(command)} --help)\n`);
-  for (const command of withSubcommands(program)) prepare(command, { output, complain });
+  for (const command of withSubcommands(program)) prepare(command, { output, printError });
   return program;
 }
 
@@ -180,7 +180,7 @@ function makeVerifyCommand(parts: ProgramParts): Command {
     .addHelpText("after", VERIFY_HELP);
   return addBackupOptions(command, "check the backup in this bucket")
     .action(async (flags: Partial<BackupFlags> & { dataDir: string; json?: boolean }) => {
-      if (namesBackup(flags, command)) {
+      if (selectsBackup(flags, command)) {
         const { verifyBackup } = await import("./backup_inspection.ts");
         return onExitCode(await verifyBackup(flags, parts));
       }
@@ -211,7 +211,7 @@ function makeDumpCommand(parts: ProgramParts): Command {
     .addHelpText("after", DUMP_HELP);
   addFormatFlags(addBackupOptions(command, "read the backup in this bucket"));
   return command.action(async (topic: string, flags: DumpFlags & Partial<BackupFlags>) => {
-    if (namesBackup(flags, command)) {
+    if (selectsBackup(flags, command)) {
       const { dumpBackup } = await import("./backup_inspection.ts");
       return onExitCode(await dumpBackup(topic, flags, parts));
     }

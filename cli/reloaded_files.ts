@@ -13,7 +13,7 @@ export interface ReloadedFile {
   read: () => void;
 }
 
-/** A file that fails to reload would also fail the next startup, so `check` reports the first failure. */
+/** A file that fails to reload would also fail the next startup, so `walrus cli check` reports it immediately. */
 export const RELOAD_JOB: JobDefinition = {
   name: "file-reload",
   impact: "the node still uses the previous file, and may fail to restart",

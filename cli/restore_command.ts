@@ -55,15 +55,15 @@ export function addBackupOptions(command: Command, from: string): Command {
 }
 
 /** Returns whether `dump` or `verify` should read a backup. @throws {UsageError} if the flags conflict. */
-export function namesBackup<Flags extends Partial<BackupFlags>>(
+export function selectsBackup<Flags extends Partial<BackupFlags>>(
   flags: Flags,
   command: Command,
 ): flags is Flags & BackupFlags {
-  const isGiven = (name: string) => command.getOptionValueSource(name) === "cli";
-  if (flags.from === undefined && (isGiven("at") || isGiven("cluster"))) {
+  const isSpecified = (name: string) => command.getOptionValueSource(name) === "cli";
+  if (flags.from === undefined && (isSpecified("at") || isSpecified("cluster"))) {
     throw new UsageError("--at and --cluster require --from <url>: they select a restore point.");
   }
-  if (flags.from !== undefined && (isGiven("dataDir") || isGiven("segments"))) {
+  if (flags.from !== undefined && (isSpecified("dataDir") || isSpecified("segments"))) {
     throw new UsageError("--from can't be used with --data-dir or --segments.");
   }
   return flags.from !== undefined;
@@ -78,7 +78,7 @@ export function makeRestoreCommand(
     .option("--data-dir <path>", "empty target directory (default: ./data)")
     .option("--node-id <n>", "id of the restored node", integerBetween(1, NODE_ID_MAX), 1)
     .addOption(
-      new Option("--download <mode>", "needed leaves old segments in the bucket").choices([
+      new Option("--download <mode>", "needed: leave old segments in the bucket").choices([
         "all",
         "needed",
       ]),
@@ -113,7 +113,7 @@ export function makeRestoreCommand(
   });
 }
 
-/** Parses `--at`. A time with an explicit zone may be in the local future, because the bucket has its own clock. */
+/** Parses `--at`. A time with an explicit zone may be ahead of the local clock, since the bucket has its own clock. */
 function time(text: string): number {
   const ms = parseTime(text, /\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) ? Infinity : Date.now());
   if (ms !== null) return ms;

@@ -12,7 +12,7 @@ import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { lossesOf, offerOf, restorePointLine, warningsOf, withPlan } from "./opened_backup.ts";
+import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** Request timeout. It is long because the final request waits for thousands of logs and a metadata update. */
@@ -42,7 +42,7 @@ export async function restoreIntoCluster(
       await client.http(`POST /v1/imports/${id}/finish`);
       const losses = lossesOf(plan, holes);
       output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
-      if (losses.length > 0) output.out(await offerOf(plan, flags.topic));
+      if (losses.length > 0) output.out(await suggestionOf(plan, flags.topic));
       return losses.length > 0 ? EXIT.failure : EXIT.ok;
     });
   } finally {
@@ -87,7 +87,7 @@ async function sendAll(
         }),
     );
     await flush();
-    // An empty partition continues at its previous end offset.
+    // Send the end offset of each empty partition, so that new messages continue at that offset.
     for (const { endOffset, info: { index, segments } } of plan.partitions) {
       if (endOffset > 0 && segments.every(({ count }) => count === 0)) await post(index, endOffset);
     }

@@ -21,14 +21,14 @@ import {
   bytesText,
   durationText,
   lossesOf,
-  offerOf,
   restorePointLine,
+  suggestionOf,
   warningsOf,
   withPlan,
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
-/** By default, backups up to this size are downloaded completely. That takes minutes, and no bucket is then needed. */
+/** By default, backups up to this size are downloaded completely. That takes minutes, and the node needs no bucket. */
 const DOWNLOADED_BYTES_MAX = 16e9;
 
 /** Runs the restore and returns the exit code. @throws {FailureError | RestoreError | DiskError} */
@@ -49,7 +49,7 @@ export async function restoreIntoDirectory(
         isUnfoldable(fullPlan);
       const isAll = flags.download === undefined ? isQuick : flags.download === "all";
       const plan = isAll ? fullPlan : await leavingInBucket(fullPlan);
-      mustHaveCapacity(plan, { dataDir, availableBytes });
+      requireFreeSpace(plan, { dataDir, availableBytes });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes } = await withProgress(
         { output, totalBytes: plan.bytes },
@@ -63,7 +63,7 @@ export async function restoreIntoDirectory(
         );
       });
       const losses = lossesOf(plan, holes);
-      const how = losses.length > 0 ? "Restored all remaining data" : "Restored";
+      const how = losses.length > 0 ? "Restored all available data" : "Restored";
       if (plan.inBucket?.size) {
         output.out(
           `${
@@ -77,7 +77,7 @@ export async function restoreIntoDirectory(
           `Start this node, then join the other nodes to it with empty disks:\n` +
           `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${from}\n`,
       );
-      const offer = losses.length > 0 ? await offerOf(plan, flags.topic) : "";
+      const offer = losses.length > 0 ? await suggestionOf(plan, flags.topic) : "";
       if (offer !== "") {
         output.out(`${offer}To use it instead, restore it into an empty directory.\n`);
       }
@@ -95,7 +95,7 @@ async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<number> {
 }
 
 /** Fails early if the backup doesn't fit. Otherwise the restore could run for hours before it fails. */
-function mustHaveCapacity(
+function requireFreeSpace(
   { bytes }: RestorePlan,
   { dataDir, availableBytes }: { dataDir: string; availableBytes: number },
 ): void {

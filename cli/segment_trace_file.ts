@@ -10,7 +10,7 @@ import { type SegmentEvents, SegmentTrace } from "../server/replication/mod.ts";
 import { FailureError, systemReason } from "./common/mod.ts";
 
 /** Opens the node's trace file for appending. @throws {FailureError} if the file can't be opened. */
-export function traceInto(folder: string, nodeId: number): SegmentEvents {
+export function openTraceFile(folder: string, nodeId: number): SegmentEvents {
   const file = openFile(folder, nodeId);
   const encoder = new TextEncoder();
   return new SegmentTrace(nodeId, (event) => {

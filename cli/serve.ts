@@ -27,7 +27,7 @@ import {
   unblockedStderrSink,
 } from "../world/real/mod.ts";
 import type { UnixListener } from "../world/real/unix_socket.ts";
-import { identityIn, warnOfEnd, watchCertificate } from "./certificate.ts";
+import { parseIdentity, warnIfExpiring, watchCertificate } from "./certificate.ts";
 import { startCleanerThread } from "./cleaner_thread.ts";
 import {
   describeError,
@@ -43,13 +43,13 @@ import { logCrashes } from "./crash_log.ts";
 import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
-import { watchOldGarbage } from "./old_garbage.ts";
+import { monitorOldGeneration } from "./old_garbage.ts";
 import { prepareDataDirectory, restrictPermissions, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
 import { RELOAD_JOB, type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
 import { openSockets } from "./sockets.ts";
-import { traceInto } from "./segment_trace_file.ts";
+import { openTraceFile } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
 import { VERSION } from "./version.ts";
 import type { WorkerSource } from "./workers.ts";
@@ -116,14 +116,14 @@ function removeDevData(directory: string): void {
   }
 }
 
-interface SuggestingPlan extends ServePlan {
+interface ResolvedPlan extends ServePlan {
   dataDir: string;
   /** The program name for the getting-started hints, or `null` to log no hints. */
   suggested: string | null;
 }
 
 async function serveFrom(
-  plan: SuggestingPlan,
+  plan: ResolvedPlan,
   { auditLog, loadConsole, logger, logFile, signals, worker }: Log & BundledParts & {
     signals: ProcessSignals;
   },
@@ -163,7 +163,7 @@ async function serveFrom(
     volume: () => volumeOf(dataDir),
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceDirectory !== null &&
-      { segmentEvents: traceInto(traceDirectory, plan.config.nodeId) }),
+      { segmentEvents: openTraceFile(traceDirectory, plan.config.nodeId) }),
   };
   let endMs = tls && tls.certificateExpiryMs;
   const reloaded: ReloadedFile[] = [];
@@ -189,7 +189,7 @@ async function serveFrom(
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
-    watchOldGarbage(collector);
+    monitorOldGeneration(collector);
     watchMemory(memoryBytes, { collector, logger, turns: clock.turns });
     const config = {
       ...plan.config,
@@ -253,19 +253,19 @@ function readTls(
   files: TlsFiles,
   logger: Logger,
 ): { settings: TlsSettings; certificateExpiryMs: number } {
-  const { endMs, ...identity } = identityIn({
+  const { endMs, ...identity } = parseIdentity({
     certificate: readPem("--tls-cert", files.certificate),
     key: readPem("--tls-key", files.key),
   });
   const authorities = files.authority === null ? [] : [readPem("--tls-ca", files.authority)];
-  warnOfEnd({ clock: new RealClock(), endMs: () => endMs, logger });
+  warnIfExpiring({ clock: new RealClock(), endMs: () => endMs, logger });
   return { settings: { identity, authorities }, certificateExpiryMs: endMs };
 }
 
 async function runNode(
   node: Node,
   logger: Logger,
-  { suggested: program, ...plan }: SuggestingPlan,
+  { suggested: program, ...plan }: ResolvedPlan,
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
   // `performance.now()` counts from process start.

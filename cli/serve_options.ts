@@ -47,7 +47,7 @@ const DATA_DIR_DEFAULT = "./data";
 const DEV_NODE_ID = 1;
 const LOOPBACK = "127.0.0.1";
 /** Wildcard listen addresses. They can't be advertised, because a peer would connect to its own host. */
-const EVERYWHERE: readonly string[] = ["0.0.0.0", "::"];
+const WILDCARD_HOSTS: readonly string[] = ["0.0.0.0", "::"];
 const RAFT_PORT_DEFAULT = 6000;
 const CLIENT_PORT_DEFAULT = 8080;
 /** Default entry limit per segment. It applies only to `PUT`, as in the original Walrus, unless set explicitly. */
@@ -143,7 +143,7 @@ export function makeServeCommand(): Command {
     .option("--zone <name>", "rack or zone, for replica placement", domainName)
     .option("--machine <name>", "host, for placement (default: the host name)", domainName)
     .option("--bucket <url>", "back up to s3://bucket/prefix or file:///path", bucketUrl)
-    .option("--memory <size>", "budget, e.g. 2GiB (default: cgroup limit)", memorySize)
+    .option("--memory <size>", "memory, e.g. 2GiB (default: cgroup limit)", memorySize)
     .option("--client-port <port>", "port for clients", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
     .option("--client-advertise-host <host>", "host advertised to clients", host)
@@ -271,22 +271,22 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   checkPorts(flags);
   checkDev(flags);
   const raftAdvertiseHost = flags.raftAdvertiseHost ?? flags.raftHost;
-  if (isEverywhere(raftAdvertiseHost)) {
+  if (isWildcardHost(raftAdvertiseHost)) {
     throw new UsageError(
       `Other nodes can't reach this node at ${raftAdvertiseHost}: specify a routable address ` +
         `with --raft-advertise-host <host>.`,
     );
   }
   const isDev = flags.dev === true;
-  const given = {
+  const configured = {
     ...isDev && { [NODE_SETTINGS.groupInitialDelayMs.name]: "0" },
-    ...givenValues(NODE_SETTINGS, flags, environment),
+    ...configuredValues(NODE_SETTINGS, flags, environment),
   };
-  const settings = valuesOf(NODE_SETTINGS, given);
-  const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in given;
+  const settings = valuesOf(NODE_SETTINGS, configured);
+  const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
   const bucket = { everyMs: settings.backupIntervalMs, keepMs: settings.backupRetentionMs };
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
-  const ofProcess = givenValues({ disableUring, logThreshold }, null, environment);
+  const ofProcess = configuredValues({ disableUring, logThreshold }, null, environment);
   return {
     config: {
       ...settings,
@@ -332,9 +332,9 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
 function clientListeners(flags: ServeFlags, raftAdvertiseHost: string): ClientListenerConfig[] {
   const { clientAdvertiseHost, clientAdvertisePort, clientHost, clientPort } = flags;
   const host = clientAdvertiseHost ??
-    (isEverywhere(clientHost) ? raftAdvertiseHost : clientHost);
+    (isWildcardHost(clientHost) ? raftAdvertiseHost : clientHost);
   const others = flags.clientListener ?? [];
-  if ([host, ...others.map(({ advertised }) => advertised.host)].some(isEverywhere)) {
+  if ([host, ...others.map(({ advertised }) => advertised.host)].some(isWildcardHost)) {
     throw new UsageError(
       "Can't advertise 0.0.0.0 or :: to clients: specify a routable host.",
     );
@@ -348,8 +348,8 @@ function clientListeners(flags: ServeFlags, raftAdvertiseHost: string): ClientLi
   ];
 }
 
-function isEverywhere(host: string): boolean {
-  return EVERYWHERE.includes(host);
+function isWildcardHost(host: string): boolean {
+  return WILDCARD_HOSTS.includes(host);
 }
 
 /**
@@ -425,7 +425,7 @@ function checkPorts(flags: ServeFlags): void {
  *
  * @throws {UsageError}
  */
-function givenValues(
+function configuredValues(
   table: SettingTable,
   flags: ServeFlags | null,
   environment: Environment,
@@ -447,8 +447,11 @@ function givenValues(
 }
 
 /** Decodes the values of a settings table, and fills in the defaults. */
-function valuesOf<Table extends SettingTable>(table: Table, given: SettingValues): ValuesOf<Table> {
+function valuesOf<Table extends SettingTable>(
+  table: Table,
+  configured: SettingValues,
+): ValuesOf<Table> {
   const entries = Object.entries(table)
-    .map(([key, setting]) => [key, explicitValueOf(setting, given) ?? setting.default]);
+    .map(([key, setting]) => [key, explicitValueOf(setting, configured) ?? setting.default]);
   return Object.fromEntries(entries);
 }

@@ -1,5 +1,6 @@
 /**
- * Selects a node's socket implementation: the native shim's reactor if it is available, otherwise the runtime.
+ * Selects a node's socket implementation: the native event loop (`Reactor` in `ffi/`) if it is available, otherwise the
+ * runtime's sockets.
  *
  * @module
  */

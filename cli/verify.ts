@@ -29,7 +29,7 @@ export interface VerifyArgs {
  * @throws {FailureError | DiskError | ForeignDirectoryError | CorruptionError}
  */
 export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Promise<number> {
-  await mustBeStore(args.dataDir);
+  await requireDataDirectory(args.dataDir);
   const disk = await openDisk({ directory: args.dataDir, isReadOnly: true });
   try {
     const report = await verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c });
@@ -45,7 +45,7 @@ export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Pro
 const JOURNAL = "catalog";
 
 /** Fails if the directory doesn't exist, because opening it would create it. @throws {FailureError} */
-export async function mustBeStore(dataDir: string): Promise<void> {
+export async function requireDataDirectory(dataDir: string): Promise<void> {
   const stat = await Deno.stat(dataDir).catch(() => null);
   if (stat?.isDirectory) return;
   throw new FailureError(

@@ -2,7 +2,7 @@
  * Sends job results in batches, and retries them until a node confirms them. ⛔ Every result is counted in the worker's
  * report, and any result that is lost or unconfirmed is reported to the application as an error.
  *
- * Results that arrive while a request is in flight share the next one, as in a group commit.
+ * Results that arrive while a request is in flight are sent together in the next request, as in a group commit.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests
 /** Maximum time that a result waits for earlier requests to complete. */
 const LINGER_MS = 50;
 const REQUESTS_IN_FLIGHT_MAX = 16;
-/** Minimum retry period for a result, as a multiple of the request timeout. It must outlast an unresponsive node. */
+/** Minimum retry period for a result, in request timeouts. It leaves time to fail over from an unresponsive node. */
 const RETRY_TIMEOUTS = 3;
 
 /** Dependencies of an {@link Acknowledger}. */

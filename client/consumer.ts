@@ -7,7 +7,7 @@
 import { UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
 import type { HttpTransport } from "./http_transport.ts";
-import { mustSplit } from "./message.ts";
+import { parseTopicPartition } from "./message.ts";
 import type { Message, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 
@@ -71,7 +71,8 @@ export class Consumer {
   }
 
   async fetch(name: string, offset: number, options: FetchOptions): Promise<Fetched> {
-    const { partition, topic } = mustSplit(name), { maxBytes, signal, topicId, waitMs } = options;
+    const { partition, topic } = parseTopicPartition(name),
+      { maxBytes, signal, topicId, waitMs } = options;
     const query = queryOf({ partition, offset, maxBytes, waitMs, topicId });
     return await this.#transport.send(`GET /v1/topics/${topic}/batches?${query}`, {
       signal: signal === undefined ? this.closed : AbortSignal.any([signal, this.closed]),
@@ -90,7 +91,7 @@ export class Consumer {
 
   async offsets(name: string, group: string | undefined): Promise<KnownOffsets[]> {
     type Response = { topicId: string; partitions: Omit<KnownOffsets, "topicId">[] };
-    const { partition, topic } = mustSplit(name);
+    const { partition, topic } = parseTopicPartition(name);
     const { partitions, topicId } = await this.#transport.send<Response>(
       `GET /v1/topics/${topic}/offsets?${queryOf({ partition, group })}`,
       {
@@ -108,13 +109,15 @@ export class Consumer {
 }
 
 /** Returns the offsets if the end offset is known. @throws {UnavailableError} otherwise. */
-export function mustHaveEnd({ endOffset, ...offsets }: KnownOffsets): PartitionOffsets {
+export function requireEndOffset({ endOffset, ...offsets }: KnownOffsets): PartitionOffsets {
   if (endOffset !== null) return { ...offsets, endOffset };
   const text = `unavailable: the leader of partition ${offsets.partition} is not responding`;
   throw new UnavailableError(text);
 }
 
 function queryOf(values: Record<string, string | number | null | undefined>): string {
-  const given = Object.entries(values).filter(([, value]) => value !== null && value !== undefined);
-  return `${new URLSearchParams(given.map(([name, value]) => [name, `${value}`]))}`;
+  const explicit = Object.entries(values).filter(([, value]) =>
+    value !== null && value !== undefined
+  );
+  return `${new URLSearchParams(explicit.map(([name, value]) => [name, `${value}`]))}`;
 }

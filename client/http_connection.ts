@@ -166,7 +166,7 @@ export class HttpConnection {
   /** Reads complete lines until the accumulated text matches `end`. */
   async #readUntil(end: RegExp): Promise<string> {
     for (let text = ""; text.length <= HEAD_BYTES_MAX;) {
-      if (this.#unread.length === 0) await this.#mustReceive();
+      if (this.#unread.length === 0) await this.#receiveOrThrow();
       const length = this.#unread.indexOf(LINE_FEED) + 1 || this.#unread.length;
       text += this.#decoder.decode(this.#consume(length));
       if (end.test(text)) return text;
@@ -180,7 +180,7 @@ export class HttpConnection {
     }
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
-      if (this.#unread.length === 0) await this.#mustReceive();
+      if (this.#unread.length === 0) await this.#receiveOrThrow();
       const part = this.#consume(length - at);
       bytes.set(part, at);
       at += part.length;
@@ -188,7 +188,7 @@ export class HttpConnection {
     return bytes;
   }
 
-  async #mustReceive(): Promise<void> {
+  async #receiveOrThrow(): Promise<void> {
     if (!await this.#receive()) throw new Error("The response is incomplete.");
   }
 

@@ -10,7 +10,7 @@ import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
 import { Semaphore } from "../world/semaphore.ts";
-import { QUIET_MS } from "./dispatcher.ts";
+import { CONNECTION_IDLE_MS } from "./dispatcher.ts";
 import {
   InvalidRequestError,
   OutcomeUnknownError,
@@ -46,7 +46,7 @@ export interface SendOptions<T> extends HttpOptions {
   /** Sent as JSON, unless it is a `Uint8Array`. */
   body?: unknown;
   /** Whether the request can be retried on the next node if its response is lost. Default: true only for `GET`. */
-  isRepeatable?: boolean;
+  isIdempotent?: boolean;
   /** Limits concurrency, for requests that the caller may send once per partition. Don't set it for long polls. */
   isBulk?: boolean;
   /** Decodes a successful response. If it throws, the response counts as lost. Default: parses JSON. */
@@ -104,7 +104,7 @@ export class HttpTransport {
    */
   send<T>(request: HttpRequest, options: SendOptions<T> = {}): Promise<T> {
     const response = options.isBulk
-      ? this.#sendWithFailover(request, options)
+      ? this.#sendBulk(request, options)
       : this.#send(request, options);
     if (isRead(request)) return response;
     this.#changes.add(response);
@@ -119,20 +119,20 @@ export class HttpTransport {
     await Promise.allSettled(this.#changes);
   }
 
-  #sendWithFailover<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+  #sendBulk<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { clock, timeoutMs } = this.#options, startMs = clock.nowMs();
     return this.#bulk.take(() => {
       // Count the time in the queue. Otherwise, if no node responds, each queued request would wait a full timeout.
       if (clock.nowMs() - startMs < timeoutMs) return this.#send(request, options);
       throw new RequestTimeoutError(
-        `${request}: not sent, timed out after ${timeoutMs} ms waiting for earlier requests.`,
+        `${request} was not sent: timed out after ${timeoutMs} ms waiting for earlier requests.`,
       );
     });
   }
 
   async #send<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
-    const { decode = jsonOf, isRepeatable = isRead(request) } = options;
+    const { decode = jsonOf, isIdempotent = isRead(request) } = options;
     signal?.throwIfAborted();
     const bytes = encodeRequest(request, { body, headers: { ...this.#login, ...headers } });
     const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
@@ -140,12 +140,13 @@ export class HttpTransport {
     const failures: string[] = [];
     let rejection: UnavailableError | null = null;
     for (const node of candidates) {
-      // If no other node responded, the last one gets the full timeout, because the network may just be slow.
-      const mustProbe: boolean = node !== candidates.at(-1) || rejection !== null;
+      // Skip the probe for the last node if no other node responded. The network may just be slow, so this node gets
+      // the full request timeout.
+      const shouldProbe: boolean = node !== candidates.at(-1) || rejection !== null;
       const outcome: Outcome = await this.#sendTo(node, bytes, {
         ...limits,
-        mustProbe,
-        isRepeatable,
+        shouldProbe,
+        isIdempotent,
         decode,
       });
       if (outcome.kind === "served") {
@@ -157,7 +158,7 @@ export class HttpTransport {
         throw outcome.error;
       }
       if (!signal?.aborted) this.#nodes.onFailure(node);
-      if (outcome.kind === "lost" && !isRepeatable) {
+      if (outcome.kind === "lost" && !isIdempotent) {
         throw new OutcomeUnknownError(
           `${request}: ${outcome.reason} The request may or may not have taken effect.`,
         );
@@ -172,7 +173,7 @@ export class HttpTransport {
   async #sendTo(
     node: KnownNode,
     request: Uint8Array,
-    options: ExchangeOptions & { mustProbe: boolean; isRepeatable: boolean; decode: Decode },
+    options: ExchangeOptions & { shouldProbe: boolean; isIdempotent: boolean; decode: Decode },
   ): Promise<Outcome> {
     const { clock } = this.#options, idle = this.#takeIdle(node), startMs = clock.nowMs();
     const connection = idle ?? await this.#connect(node, options).catch((error: Error) => error);
@@ -180,10 +181,10 @@ export class HttpTransport {
     try {
       options.signal?.throwIfAborted();
       const response = await connection.exchange(request, options);
-      // The node may have just closed a pooled connection. Retry an idempotent request on another one.
+      // The node may have just closed a pooled connection. Retry an idempotent request on another connection.
       const isStale = response === null && idle !== null &&
         clock.nowMs() - startMs < options.timeoutMs;
-      if (isStale && options.isRepeatable && !options.signal?.aborted) {
+      if (isStale && options.isIdempotent && !options.signal?.aborted) {
         return await this.#sendTo(node, request, options);
       }
       return outcomeOf(response, { address: formatAddress(node.address), decode: options.decode });
@@ -193,19 +194,19 @@ export class HttpTransport {
   }
 
   /**
-   * Opens a connection. The kernel accepts connections even for a hung process, so `mustProbe` first checks that the
+   * Opens a connection. The kernel accepts connections even for a hung process, so `shouldProbe` first checks that the
    * node responds, before a real request can be lost.
    */
   async #connect(
     node: KnownNode,
-    { mustProbe, timeoutMs: requestMs }: { mustProbe: boolean; timeoutMs: number },
+    { shouldProbe, timeoutMs: requestMs }: { shouldProbe: boolean; timeoutMs: number },
   ): Promise<HttpConnection> {
     const { clock, connectTimeoutMs, network } = this.#options;
-    const timeoutMs = mustProbe ? Math.min(connectTimeoutMs, requestMs) : connectTimeoutMs;
+    const timeoutMs = shouldProbe ? Math.min(connectTimeoutMs, requestMs) : connectTimeoutMs;
     const open = async () =>
       new HttpConnection(await network.connect(node.address, { timeoutMs }), clock);
     const connection = await open();
-    if (!mustProbe) return connection;
+    if (!shouldProbe) return connection;
     if (await connection.exchange(encodeRequest("GET /live", {}), { timeoutMs }) === null) {
       throw new Error(`${formatAddress(node.address)} did not respond within ${timeoutMs} ms.`);
     }
@@ -222,7 +223,8 @@ export class HttpTransport {
 
   /** Excludes long-idle connections. Load balancers drop them silently, which would cause unknown outcomes. */
   #isUsable(node: KnownNode, { isOpen, progressMs }: HttpConnection): boolean {
-    return isOpen && !this.#isClosed && this.#options.clock.nowMs() - progressMs < QUIET_MS &&
+    return isOpen && !this.#isClosed &&
+      this.#options.clock.nowMs() - progressMs < CONNECTION_IDLE_MS &&
       (progressMs > node.failedMs || this.#nodes.count === 1);
   }
 
@@ -233,7 +235,7 @@ export class HttpTransport {
     }
     idle.push(connection);
     this.#idle.set(node, idle);
-    this.#sweep ??= this.#options.clock.after(QUIET_MS, () => this.#closeUnusable());
+    this.#sweep ??= this.#options.clock.after(CONNECTION_IDLE_MS, () => this.#closeUnusable());
   }
 
   #closeUnusable(): void {

@@ -76,7 +76,7 @@ export class TakenJob {
   /** Time at which the lease was granted or last renewed. */
   leasedMs: number;
   #result: Promise<boolean> | null = null;
-  /** Created lazily, because it costs more than the rest of the job. */
+  /** Created lazily, because an `AbortController` is more expensive to create than the rest of the job. */
   #lost: AbortController | null = null;
 
   constructor(json: JobJson, delivery: Delivery) {

@@ -10,10 +10,10 @@ import { JobError } from "./errors.ts";
 import { describeJobs, type TakenJob } from "./job.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
-/** Fraction of the lease duration after which it is renewed. Leases at half that age are renewed with it. */
+/** Fraction of its duration after which a lease is renewed. The same request renews all leases at least half as old. */
 const EXTEND_AFTER = 1 / 3;
 /** Per-node renewal timeout, as a fraction of the lease duration. It leaves time to try another node. */
-const TIMEOUT_SHARE = 1 / 4;
+const TIMEOUT_FRACTION = 1 / 4;
 const TIMEOUT_MS_MIN = 500;
 
 /** Dependencies of a {@link LeaseRenewer}. */
@@ -78,7 +78,7 @@ export class LeaseRenewer {
     const leaseMs = Math.max(...jobs.map(({ delivery }) => delivery.leaseMs));
     const timeoutMs = Math.min(
       this.#parts.timeoutMs,
-      Math.max(TIMEOUT_SHARE * leaseMs, TIMEOUT_MS_MIN),
+      Math.max(TIMEOUT_FRACTION * leaseMs, TIMEOUT_MS_MIN),
     );
     // Notify handlers of lease expiry even while this request is still trying other nodes.
     const watch = () => {
@@ -101,7 +101,10 @@ export class LeaseRenewer {
     }
   }
 
-  /** Notifies the handler. Only `leaseLost` is final: a late renewal succeeds if no other worker acquired the job. */
+  /**
+   * Notifies the handler that its lease has expired. Renewals continue unless the node returned `leaseLost`, because a
+   * late renewal succeeds if no other worker has acquired the job.
+   */
   #lose(taken: TakenJob, code: string | undefined): void {
     if (!this.#jobs.has(taken)) return;
     if (code === "leaseLost") this.#jobs.delete(taken);
@@ -111,6 +114,6 @@ export class LeaseRenewer {
   }
 }
 
-function dueMsOf({ delivery, leasedMs }: TakenJob, share: number): number {
-  return leasedMs + share * delivery.leaseMs;
+function dueMsOf({ delivery, leasedMs }: TakenJob, fraction: number): number {
+  return leasedMs + fraction * delivery.leaseMs;
 }

@@ -30,7 +30,7 @@ export interface PendingRequest {
   /** Message of the last `unavailable` response, or `null` if there was none. */
   rejection: string | null;
   /** Number of nodes that responded `unavailable`. */
-  refusals: number;
+  rejectionCount: number;
   /** Encodes the request. Called for each attempt. */
   write(writer: RequestWriter): void;
   /** Handles the response. Throws {@link ProtocolError} if it is not a valid response to this command. */
@@ -52,7 +52,7 @@ export interface PipelineEvents {
    * Called when the connection closes. The second argument lists, in order, the requests that were at least partly sent
    * but got no response. If the third is true, the node announced the close, so those requests had no effect.
    */
-  onEnd(reason: Error, unanswered: PendingRequest[], isRemainderUnprocessed: boolean): void;
+  onEnd(reason: Error, pendingRequests: PendingRequest[], isRemainderUnprocessed: boolean): void;
 }
 
 /** Sends requests in order, and matches each response to its request. `Dispatcher` owns it. */
@@ -60,8 +60,8 @@ export class Pipeline {
   /** Requests that have been sent or buffered. Responses arrive in the same order. */
   #inFlight: PendingRequest[] = [];
   #responseCount = 0;
-  #filling = new RequestWriter();
-  #leaving = new RequestWriter();
+  #nextWrite = new RequestWriter();
+  #currentWrite = new RequestWriter();
   #isWriting = false;
   #isEnded = false;
   #isRemainderUnprocessed = false;
@@ -90,11 +90,11 @@ export class Pipeline {
 
   /** Whether the write buffer can accept another request. */
   get hasWriteCapacity(): boolean {
-    return this.#filling.lengthBytes < WRITE_BYTES_MAX;
+    return this.#nextWrite.lengthBytes < WRITE_BYTES_MAX;
   }
 
   /** Returns the requests that are awaiting a response, in order. */
-  unanswered(): PendingRequest[] {
+  pendingRequests(): PendingRequest[] {
     return this.#inFlight.slice(this.#responseCount);
   }
 
@@ -102,11 +102,11 @@ export class Pipeline {
   add(request: PendingRequest): void {
     assertLocal(!this.#isEnded, "the pipeline must be open");
     this.#inFlight.push(request);
-    request.write(this.#filling);
+    request.write(this.#nextWrite);
   }
 
   flush(): void {
-    if (!this.#isWriting && this.#filling.lengthBytes > 0) this.#send();
+    if (!this.#isWriting && this.#nextWrite.lengthBytes > 0) this.#send();
   }
 
   /** Closes the connection, and calls `onEnd` with `reason`. Subsequent calls have no effect. */
@@ -114,17 +114,17 @@ export class Pipeline {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#connection.close();
-    const unanswered = this.unanswered().filter((request) => !request.settled);
-    this.#events.onEnd(reason, unanswered, this.#isRemainderUnprocessed);
+    const pendingRequests = this.pendingRequests().filter((request) => !request.settled);
+    this.#events.onEnd(reason, pendingRequests, this.#isRemainderUnprocessed);
   }
 
   async #send(): Promise<void> {
     this.#isWriting = true;
     try {
-      while (this.#filling.lengthBytes > 0 && !this.#isEnded) {
-        [this.#filling, this.#leaving] = [this.#leaving, this.#filling];
-        await this.#connection.write(this.#leaving.bytes);
-        this.#leaving.clear();
+      while (this.#nextWrite.lengthBytes > 0 && !this.#isEnded) {
+        [this.#nextWrite, this.#currentWrite] = [this.#currentWrite, this.#nextWrite];
+        await this.#connection.write(this.#currentWrite.bytes);
+        this.#currentWrite.clear();
         if (!this.#isEnded) this.#events.onCapacity();
       }
     } catch (error) {

@@ -13,7 +13,7 @@ import {
   UnavailableError,
 } from "./errors.ts";
 import { type HttpTransport, isRetriable } from "./http_transport.ts";
-import { mustSplit, recordOf } from "./message.ts";
+import { parseTopicPartition, recordOf } from "./message.ts";
 import type { Bytes, MessagePosition, NewMessage, NewRecord } from "./message_types.ts";
 import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
 import { retry } from "./retry.ts";
@@ -27,7 +27,7 @@ const STICKY_BYTES = 16 * 1024;
 const METADATA_AGE_MS_MAX = 5000;
 /** An idle producer discards its partition state if it tracks more partitions than this. */
 const IDLE_PARTITIONS_MAX = 10_000;
-const SEQUENCES = 2 ** 31;
+const SEQUENCE_MODULUS = 2 ** 31;
 /** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
 /** Errors that a single call or the total batch size can cause. The batch is then split and retried. */
@@ -44,7 +44,7 @@ export interface ProducerParts {
 
 interface TopicMetadata {
   readonly response: Promise<{ producerId: string; partitionCount: number }>;
-  /** ⛔ Infinite while the request is in flight. Otherwise calls waiting on a second request could be reordered. */
+  /** ⛔ Infinite while the request is in flight. With a second request, later calls could overtake earlier calls. */
   expiresMs: number;
 }
 
@@ -72,13 +72,16 @@ export class Producer {
   /** See `WalrusClient.produce`. */
   async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePosition> {
     const { clock, maxFrameBytes, maxWaiting } = this.#parts;
-    const { partition: named, topic } = mustSplit(name), nowMs = Math.round(clock.wallMs());
+    const { partition: named, topic } = parseTopicPartition(name),
+      nowMs = Math.round(clock.wallMs());
     const records = messages.map((message) => recordOf(message, nowMs));
     const lengthBytes = recordsBytesMax(records);
-    if (records.length === 0 || lengthBytes > maxFrameBytes) {
-      const limit = `a batch needs at least one message, and the limit is ${maxFrameBytes} bytes`;
+    if (records.length === 0) {
+      throw new InvalidRequestError(`The batch for ${name} is empty: pass at least one message.`);
+    }
+    if (lengthBytes > maxFrameBytes) {
       throw new InvalidRequestError(
-        `Invalid batch of ${records.length} messages and ${lengthBytes} bytes: ${limit}.`,
+        `The batch for ${name} has ${lengthBytes} bytes, but the limit is ${maxFrameBytes}.`,
       );
     }
     if (this.#calls >= maxWaiting) throw new TooManyRequestsError(maxWaiting);
@@ -127,7 +130,7 @@ export class Producer {
     const metadata: TopicMetadata = {
       expiresMs: Infinity,
       response: retry(
-        () => transport.send(`POST /v1/topics/${topic}/producers`, { isRepeatable: true }),
+        () => transport.send(`POST /v1/topics/${topic}/producers`, { isIdempotent: true }),
         this.#parts,
       ),
     };
@@ -187,7 +190,9 @@ class PartitionProducer {
       const calls = waiting.splice(0, over < 0 ? waiting.length : Math.max(over, 1));
       await this.#send(calls).catch((cause) => {
         // Fail the queued calls too. Otherwise each later batch would wait for a full timeout.
-        const error = new UnavailableError(`not sent after an earlier failure: ${cause.message}`);
+        const error = new UnavailableError(
+          `message not sent because an earlier send failed: ${cause.message}`,
+        );
         for (const { reject } of [...calls, ...waiting.splice(0)]) reject(error);
       });
     }
@@ -202,7 +207,7 @@ class PartitionProducer {
       this.#parts.transport.send<MessagePosition>(`POST ${this.#path}`, { body, isBulk: true });
     try {
       let { offset } = await retry(send, this.#parts);
-      next.sequence = (next.sequence + records.length) % SEQUENCES;
+      next.sequence = (next.sequence + records.length) % SEQUENCE_MODULUS;
       for (const call of calls) {
         call.resolve(offset);
         offset += call.records.length;

@@ -26,7 +26,8 @@ import type { RunningWorkers } from "./running_workers.ts";
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
 const DRAIN_MS_MAX = 2 ** 31 - 1;
-const LEFT_LOOP = "the worker exited its loop, by an error or by break before accept()";
+const LOOP_EXIT_REASON =
+  "the worker's loop ended with an exception or break before the job was accepted";
 
 /** Dependencies of a {@link Queue}. */
 export interface QueueParts {
@@ -56,8 +57,8 @@ export class Queue implements AsyncIterable<Job> {
 
   /** Use `client.queue()`. */
   constructor(options: QueueOptions & { topic: string; name: string }, parts: QueueParts) {
-    mustBeWithin("prefetchMax", options.prefetchMax ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
-    mustBeWithin("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
+    validateRange("prefetchMax", options.prefetchMax ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
+    validateRange("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
     this.#topic = options.topic;
     this.#options = options;
     this.#parts = parts;
@@ -78,12 +79,12 @@ export class Queue implements AsyncIterable<Job> {
     const worker = this.#startWorker(1);
     try {
       for (let running; (running = await worker.next()) !== null;) {
-        let isLeft = true;
+        let hasExited = true;
         try {
           yield running.taken.job;
-          isLeft = false;
+          hasExited = false;
         } finally {
-          await worker.finish(running, isLeft ? { reason: LEFT_LOOP } : null);
+          await worker.finish(running, hasExited ? { reason: LOOP_EXIT_REASON } : null);
         }
       }
     } finally {
@@ -102,7 +103,7 @@ export class Queue implements AsyncIterable<Job> {
     handle: (job: Job) => unknown,
     { concurrency = 1 }: { concurrency?: number } = {},
   ): Promise<WorkerReport> {
-    mustBeWithin("concurrency", concurrency, { min: 1, max: CONCURRENCY_MAX });
+    validateRange("concurrency", concurrency, { min: 1, max: CONCURRENCY_MAX });
     const worker = this.#startWorker(concurrency);
     const work = async () => {
       for (let running; (running = await worker.next()) !== null;) {
@@ -202,7 +203,7 @@ function reasonOf(thrown: unknown): string {
   }
 }
 
-function mustBeWithin(
+function validateRange(
   name: string,
   value: number,
   { max, min }: { min: number; max: number },

@@ -49,7 +49,7 @@ export class QueueRequests {
     this.#query = `${query}`;
   }
 
-  /** Acquires jobs. ⛔ It can't be cancelled, because jobs in an unread response would each lose a delivery attempt. */
+  /** Acquires jobs. ⛔ Never cancel this request: each job in an unread response would use up a delivery attempt. */
   take(count: number): Promise<TakeResponse> {
     return this.#transport.send(`POST ${this.path}/take?count=${count}&${this.#query}`);
   }

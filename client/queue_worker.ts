@@ -4,12 +4,15 @@
  * ```text
  *        take              next()             finish()
  * node ────────► prefetched ──────► running ───────────► result ──► Acknowledger
- *                    └── stop, or held too long: "not begun" ──┘
+ *                    └──── stop, or held too long: returned ───┘
  * ```
  *
- * A process crash costs every acquired job a delivery attempt, so final attempts are protected. A final attempt is
- * never prefetched, and its handler gets no other job until the result is confirmed. If it is also a retry, it waits
- * for recently started jobs, and no other retry starts while it runs, because any of those could crash the process.
+ * If the process crashes, every acquired job uses up a delivery attempt, and a job on its final attempt is
+ * dead-lettered. The worker therefore protects final attempts from crashes that other jobs cause:
+ *
+ * - A final attempt is never prefetched, and its handler gets no other job until the result is confirmed.
+ * - A final retry (a final attempt that isn't the first) runs in isolation. It waits for recently started jobs to
+ *   finish, and no other retry starts while it runs.
  *
  * @module
  */
@@ -40,12 +43,12 @@ const UNSETTLED_MAX = 1000;
  * Maximum time for which a final retry blocks new jobs for other handlers. A job that has run this long is no longer
  * suspected of causing crashes.
  */
-const ALONE_MS_MAX = 10_000;
+const ISOLATION_MS_MAX = 10_000;
 /**
- * The corresponding limit if the job's previous lease expired. Crashes caused by other jobs may have used up its
- * attempts. The limit is still finite, so that a hung handler doesn't block the entire worker.
+ * The isolation limit for a job whose previous lease expired. It is longer, because crashes caused by other jobs may
+ * have used up this job's attempts. It is still finite, so that a hung handler doesn't block the entire worker.
  */
-const ALONE_AFTER_EXPIRY_MS_MAX = 900_000;
+const ISOLATION_AFTER_EXPIRY_MS_MAX = 900_000;
 
 /** Dependencies of a {@link QueueWorker}. */
 export interface QueueWorkerParts {
@@ -62,7 +65,7 @@ export interface QueueWorkerParts {
 /** A job that a handler is processing. */
 export interface RunningJob {
   readonly taken: TakenJob;
-  readonly begunMs: number;
+  readonly startedMs: number;
 }
 
 /** Owns the acquired jobs of one `Queue` loop, and assigns them to handlers. */
@@ -135,8 +138,8 @@ export class QueueWorker {
     running: RunningJob,
     failure: { reason: string; cause?: unknown } | null,
   ): Promise<unknown> | undefined {
-    const { begunMs, taken } = running, { job } = taken;
-    this.#prefetch.onHandled(this.#parts.clock.nowMs() - begunMs);
+    const { startedMs, taken } = running, { job } = taken;
+    this.#prefetch.onHandled(this.#parts.clock.nowMs() - startedMs);
     const isReported = failure !== null && (!taken.hasResult || "cause" in failure);
     const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
     if (isReported) {
@@ -191,7 +194,7 @@ export class QueueWorker {
     // Check the deadline here too, because CPU-bound handlers can keep the timer from firing.
     if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#releaseStale();
     while (this.#idle.length > 0 && this.#prefetched.length > 0) {
-      const running = { taken: this.#prefetched.pop()!, begunMs: nowMs };
+      const running = { taken: this.#prefetched.pop()!, startedMs: nowMs };
       this.#begin(running);
       this.#idle.shift()!(running);
     }
@@ -206,8 +209,8 @@ export class QueueWorker {
     const { taken } = running;
     this.#running.add(running);
     this.#leases.add(taken);
-    // Isolate a final retry. Either it crashed its earlier workers, or a concurrent job did and must not do so again.
-    if (taken.isLastRetry) this.#backOff(aloneMsOf(taken), [running]);
+    // Isolate a final retry. Its earlier attempts may have failed because a concurrent job crashed the process.
+    if (taken.isLastRetry) this.#backOff(isolationMsOf(taken), [running]);
   }
 
   #drain(): void {
@@ -256,7 +259,7 @@ export class QueueWorker {
     this.#isOutageReported = false;
     this.#attemptsMax = attemptsMax;
     const all = jobs.map((json) => new TakenJob(json, delivery));
-    // Excess final attempts occur only if the queue's `share.delivery.count.limit` was just lowered.
+    // There are more final attempts than idle handlers only if `share.delivery.count.limit` was just lowered.
     const isLeftOver = (taken: TakenJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
     this.#giveBack(all.filter(isLeftOver));
@@ -268,19 +271,23 @@ export class QueueWorker {
     this.#hold = { timer, untilMs: delivery.receivedMs + holdMs };
   }
 
-  /** ⛔ Returns retries whose crash could fail a running final retry, and final retries that a running job could fail. */
+  /**
+   * ⛔ Keeps final retries isolated, because any job can crash the process. New retries go back to the queue if a final
+   * retry is running, or if they include a final retry and another job has started recently.
+   */
   #separateRetries(retries: readonly TakenJob[]): void {
     if (retries.length === 0) return;
     const running = [...this.#running];
     if (running.some(({ taken }) => taken.isLastRetry)) {
       // Add a delay. Otherwise the next `take` request would acquire them again.
-      for (const taken of retries) taken.postpone(ALONE_MS_MAX);
+      for (const taken of retries) taken.postpone(ISOLATION_MS_MAX);
     } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
-      const aloneMs = aloneMsOf(retries[0]!), sinceMs = this.#parts.clock.nowMs() - aloneMs;
-      const suspects = running.filter(({ begunMs }) => begunMs > sinceMs);
+      const isolationMs = isolationMsOf(retries[0]!),
+        sinceMs = this.#parts.clock.nowMs() - isolationMs;
+      const suspects = running.filter(({ startedMs }) => startedMs > sinceMs);
       if (suspects.length === 0) return;
       this.#giveBack(retries);
-      this.#backOff(aloneMs, suspects);
+      this.#backOff(isolationMs, suspects);
     }
   }
 
@@ -327,8 +334,8 @@ export class QueueWorker {
   }
 }
 
-function aloneMsOf({ delivery }: TakenJob): number {
-  return delivery.afterExpiry ? ALONE_AFTER_EXPIRY_MS_MAX : ALONE_MS_MAX;
+function isolationMsOf({ delivery }: TakenJob): number {
+  return delivery.afterExpiry ? ISOLATION_AFTER_EXPIRY_MS_MAX : ISOLATION_MS_MAX;
 }
 
 function warn({ cause, message }: Error): void {

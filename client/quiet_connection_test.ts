@@ -1,7 +1,7 @@
 import { deepStrictEqual, ok, rejects, strictEqual } from "node:assert/strict";
 import type { Connection, Network } from "../world/mod.ts";
 import type { WalrusClient } from "./client.ts";
-import { QUIET_MS } from "./dispatcher.ts";
+import { CONNECTION_IDLE_MS } from "./dispatcher.ts";
 import { RequestTimeoutError } from "./errors.ts";
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 
@@ -41,12 +41,12 @@ Deno.test("WalrusClient sends no request on an idle connection that a load balan
   const client = await balanced.connect();
   await bench.run(client.register("t"));
   await bench.run(client.put("t", "first"));
-  await bench.clock.runFor(QUIET_MS);
+  await bench.clock.runFor(CONNECTION_IDLE_MS);
   balanced.forget();
   const startMs = bench.clock.nowMs();
   await bench.run(Promise.all([client.put("t", "second"), client.put("t", "third")]));
   ok(bench.clock.nowMs() - startMs < TIMEOUT_MS);
-  await bench.clock.runFor(QUIET_MS);
+  await bench.clock.runFor(CONNECTION_IDLE_MS);
   balanced.forget();
   deepStrictEqual(await bench.run(client.get("t")), new TextEncoder().encode("first"));
   deepStrictEqual(bench.a.texts("t"), ["first", "second", "third"]);
@@ -59,11 +59,11 @@ Deno.test("WalrusClient sends PING only after an idle period", async () => {
   const client = await balanced.connect();
   await bench.run(client.register("t"));
   for (let i = 0; i < 10; i++) {
-    await bench.clock.runFor(QUIET_MS / 2);
+    await bench.clock.runFor(CONNECTION_IDLE_MS / 2);
     await bench.run(client.put("t", `${i}`));
   }
   strictEqual(bench.a.pings, 0);
-  await bench.clock.runFor(QUIET_MS);
+  await bench.clock.runFor(CONNECTION_IDLE_MS);
   await bench.run(Promise.all([client.put("t", "10"), client.get("t")]));
   await bench.run(client.get("t"));
   deepStrictEqual([bench.a.pings, bench.a.connections], [1, 1]);
@@ -73,7 +73,7 @@ Deno.test("WalrusClient sends no request if the node doesn't respond after an id
   const bench = await Bench.make();
   const client = await new BalancedBench(bench).connect();
   await bench.run(client.register("t"));
-  await bench.clock.runFor(QUIET_MS);
+  await bench.clock.runFor(CONNECTION_IDLE_MS);
   bench.network.partition(["client"], ["a"]);
   await rejects(bench.run(client.put("t", "x")), RequestTimeoutError);
 });

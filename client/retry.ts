@@ -31,7 +31,7 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
     try {
       return await send();
     } catch (error) {
-      // This error is definitive, because the node first checks whether an earlier attempt was committed.
+      // This error means that no attempt was committed, because the node checks the idempotency key before the offsets.
       if (error instanceof PositionMovedError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());

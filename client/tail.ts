@@ -7,9 +7,9 @@
 
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
-import { type Consumer, type Fetched, type KnownOffsets, mustHaveEnd } from "./consumer.ts";
+import { type Consumer, type Fetched, type KnownOffsets, requireEndOffset } from "./consumer.ts";
 import { OffsetOutOfRangeError, TopicRecreatedError } from "./errors.ts";
-import { mustSplit } from "./message.ts";
+import { parseTopicPartition } from "./message.ts";
 import type { Message, OffsetRange } from "./message_types.ts";
 import { retry } from "./retry.ts";
 
@@ -98,17 +98,17 @@ class Tail {
   constructor(parts: TailParts, options: TailOptions & { name: string; ending: AbortController }) {
     this.#parts = parts;
     this.#options = options;
-    this.#topic = mustSplit(options.name).topic;
+    this.#topic = parseTopicPartition(options.name).topic;
     const signals = [options.ending.signal, parts.consumer.closed, options.signal ?? []];
     this.#signal = AbortSignal.any(signals.flat());
   }
 
   async *messages(): AsyncGenerator<Message, void, undefined> {
-    const { ending, signal: given } = this.#options, signal = this.#signal;
+    const { ending, signal: callerSignal } = this.#options, signal = this.#signal;
     let committing = Promise.resolve(), hasFailed = false;
     try {
       await this.#begin();
-      committing = this.#keepCommitting();
+      committing = this.#autoCommit();
       for (let delivery; (delivery = await this.#next()) !== null;) {
         for (const message of delivery.messages) {
           signal.throwIfAborted();
@@ -118,7 +118,7 @@ class Tail {
         delivery.position.offset = delivery.nextOffset;
       }
     } catch (error) {
-      hasFailed = !ending.signal.aborted && !given?.aborted;
+      hasFailed = !ending.signal.aborted && !callerSignal?.aborted;
       if (hasFailed) throw error;
     } finally {
       ending.abort();
@@ -138,7 +138,8 @@ class Tail {
       const start = all.some((each) => each.committedOffset !== null) ? "beginning" : from;
       return all.map((known) => {
         const { partition } = known, offset = known.committedOffset ?? startOf(start, known);
-        // ⛔ Treat an out-of-range start as already committed. Committing it would override a corrected `from`.
+        // ⛔ Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
+        // precedence over a corrected `from` on the next run.
         const isInRange = offset >= known.startOffset &&
           offset <= (known.endOffset ?? known.startOffset);
         const committedOffset = isInRange ? known.committedOffset : offset;
@@ -217,7 +218,7 @@ class Tail {
   }
 
   /** Commits periodically. Never rejects: a failed commit is delivered to the loop as an error. */
-  async #keepCommitting(): Promise<void> {
+  async #autoCommit(): Promise<void> {
     try {
       while (this.#options.group !== undefined) {
         await sleep(this.#parts.clock, COMMIT_EVERY_MS, this.#signal);
@@ -252,5 +253,8 @@ function startOf(from: TailStart, known: KnownOffsets): number {
   if (from === "beginning") return known.startOffset;
   if (typeof from === "object") return from[known.partition] ?? known.startOffset;
   if (from !== "end" && from >= 0) return from;
-  return Math.max(known.startOffset, mustHaveEnd(known).endOffset + (from === "end" ? 0 : from));
+  return Math.max(
+    known.startOffset,
+    requireEndOffset(known).endOffset + (from === "end" ? 0 : from),
+  );
 }

@@ -26,7 +26,7 @@ const RESPONSE_BYTES_MAX = 4096;
  */
 const FIRST_REQUEST_BYTES = 10;
 
-const SPEAKS_TLS = "The node uses TLS: connect with the tls option, or with --tls-ca <path>.";
+const TLS_REQUIRED = "The node uses TLS: connect with the tls option, or with --tls-ca <path>.";
 const NO_RESPONSE = "The connection was closed without a response: is this a Walrus client port?";
 const UNEXPECTED_RESPONSE = "The server uses a different protocol: is this a Walrus client port?";
 
@@ -105,7 +105,7 @@ async function readRejection(
   for (let status = reader.next(); status !== "frame"; status = reader.next()) {
     const count = status === "more" ? await connection.read(reader.space()) : null;
     if (count === null) {
-      if (isTlsAlert(reader.bytes)) return SPEAKS_TLS;
+      if (isTlsAlert(reader.bytes)) return TLS_REQUIRED;
       return reader.isMidFrame ? UNEXPECTED_RESPONSE : NO_RESPONSE;
     }
     reader.filled(count);
@@ -113,6 +113,6 @@ async function readRejection(
   const response = parseResponse(reader.bytes, reader.start, reader.end);
   if (response.kind === "ok") return null;
   if (response.kind !== "error") return UNEXPECTED_RESPONSE;
-  // An error response to the probe shows that the node is alive. A missing password fails the next request instead.
+  // Any other error shows that the node is alive. If a password is required, the client's next request reports that.
   return isLogin || isUnavailable(response.message) ? `${response.message}.` : null;
 }

@@ -104,8 +104,13 @@ function runCompiler(args: string[]): Promise<Deno.CommandOutput> {
  */
 async function finish(path: string): Promise<void> {
   await Deno.chmod(path, 0o755);
-  using file = await Deno.open(path);
-  await file.sync();
+  // ⛔ No `using` here: the package imports this file, and Node 20 can't parse that syntax.
+  const file = await Deno.open(path);
+  try {
+    await file.sync();
+  } finally {
+    file.close();
+  }
 }
 
 /** Uses Web Crypto, because loading node:crypto would add 30 ms to every startup. */

@@ -77,7 +77,10 @@ export const EMPTY_STATE: RestoredState = {
 export class RaftCore {
   readonly #state: CoreState;
   #saved: HardState;
-  /** The last pre-vote request from each voter that was ignored during a lease. Handling it later is a safe delay. */
+  /**
+   * The last pre-vote request from each voter that was ignored during a leader's lease. Handling such a request later
+   * is safe, because it is equivalent to a network delay.
+   */
   readonly #ignoredPreVotes = new Map<number, Message>();
 
   constructor(options: CoreOptions) {
@@ -203,8 +206,8 @@ export class RaftCore {
           hintTerm: 0,
         });
       case "VoteRequest":
-        // This reply only reports the higher term. The sender may already be a candidate in that term, where a real
-        // rejection would count. So reject a pre-vote instead, which a candidate ignores.
+        // This reply only reports the higher term. The sender may already be a candidate in that term, and would count
+        // a rejected vote against its election. The reply therefore rejects a pre-vote, which a candidate ignores.
         return state.send({ type: "VoteReply", to: message.from, preVote: true, granted: false });
       case "ReadReply":
         // An index that a former leader confirmed as committed is still committed.
@@ -339,7 +342,7 @@ export class RaftCore {
     const state = this.#state;
     assert(index <= state.log.applied, "a snapshot covers only applied entries");
     const term = state.log.termAt(index);
-    // A snapshot from the leader may already cover this one.
+    // A snapshot from the leader may already cover `index`.
     if (term === undefined || index <= (state.snapshot?.index ?? 0)) return;
     const snapshot = { index, term, config: state.configs.at(index), data };
     state.snapshot = snapshot;

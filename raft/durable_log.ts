@@ -147,7 +147,10 @@ export class DurableRaftLog {
     return this.#log.endPosition - this.#log.startPosition;
   }
 
-  /** Whether a snapshot is not yet durable. Take no other until it is, or a full disk would exhaust memory. */
+  /**
+   * Whether a snapshot is still being written. The caller must not take another snapshot meanwhile. Otherwise, on a
+   * full disk, unwritten snapshots would accumulate and exhaust memory.
+   */
   get isSavingSnapshot(): boolean {
     return this.#savingSnapshots > 0;
   }
@@ -263,7 +266,7 @@ export class DurableRaftLog {
     // The snapshot is durable, so the entries that it covers can be removed.
     if (trimTo > this.#log.startPosition) {
       this.#log.trimHead(trimTo).catch((error) => {
-        this.#logger.log("warn", "raft log: failed to trim", { error: String(error) });
+        this.#logger.log("warn", "raft: failed to trim the log", { error: String(error) });
       });
     }
     pending.resolve();
@@ -275,7 +278,7 @@ export class DurableRaftLog {
     // Ignore a late failure from an earlier attempt. Its writes are already being retried.
     if (attempt !== this.#attempt) return;
     // The store has rejected everything that was not durable, so retry all pending writes in order.
-    this.#logger.log("warn", "raft log: disk is full; retrying", {
+    this.#logger.log("warn", "raft: disk is full; retrying the log write", {
       retryMs: FULL_DISK_RETRY_MS,
       waiting: this.#pendingWrites.length,
     });
@@ -391,8 +394,8 @@ class DurableReplay {
   #onEntry(entry: Entry, position: number): void {
     const { index } = entry;
     const first = this.#entries[0]?.entry.index;
-    // Remove the entries that this one replaces. If the head of the log was trimmed, its index can be below the first
-    // entry's, and it replaces all of them.
+    // Remove the entries that the new entry replaces. If the head of the log was trimmed, the new entry's index can be
+    // below that of the first retained entry. It then replaces all entries.
     if (first !== undefined) {
       this.#entries.length = Math.min(this.#entries.length, Math.max(0, index - first));
     }
@@ -420,7 +423,7 @@ class DurableReplay {
     this.#chunks = null;
     if (installed) this.#entries = [];
     if (chunks === null || chunks.index !== index || chunks.bytes !== totalBytes) {
-      // Part of this snapshot was trimmed. A later one must follow, which finish() checks.
+      // Part of this snapshot was trimmed. A later snapshot must follow, which finish() checks.
       this.#snapshot = null;
       return;
     }
@@ -443,7 +446,7 @@ class DurableReplay {
     if (this.#hardState === null) {
       // The first write was torn.
       if (entries.length === 0 && snapshot === null) return null;
-      throw new RaftLogCorruptError("The Raft log has entries but no term.");
+      throw new RaftLogCorruptError("The Raft log has entries, but no record of the current term.");
     }
     return { hardState: this.#hardState, snapshot, entries };
   }

@@ -78,8 +78,8 @@ export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
   if (request.transfer || state.leader === NO_NODE) return false;
   // A leader without a quorum steps down by itself.
   return state.role === "leader" ||
-    // The lease is one tick shorter than the minimum timeout. Ticks are not synchronized between nodes, and that skew
-    // alone should not reject the first candidate after a leader fails.
+    // The lease is one tick shorter than the minimum election timeout, because ticks are not synchronized between
+    // nodes. With a full-length lease, this node could ignore the first candidate after a leader fails.
     state.electionElapsed < state.limits.electionTicks - 1;
 }
 
@@ -99,10 +99,10 @@ export function handleVoteRequest(state: CoreState, request: VoteRequest): void 
   // The sender will retry.
   if (winsTieBreak(state, request)) return;
   const { preVote } = request;
-  const free = state.vote === request.from ||
+  const canVote = state.vote === request.from ||
     (state.vote === NO_NODE && state.leader === NO_NODE) ||
     (preVote && request.term > state.term);
-  const granted = free &&
+  const granted = canVote &&
     state.log.isUpToDate({ index: request.lastIndex, term: request.lastTerm });
   const reply = {
     type: "VoteReply" as const,

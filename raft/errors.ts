@@ -66,18 +66,18 @@ export class RaftLogCorruptError extends Error {
  */
 export class RaftRollbackError extends Error {
   override readonly name = "RaftRollbackError";
-  constructor(known: { leader: number; committed: number; lastIndex: number }) {
+  constructor(details: { leader: number; committed: number; lastIndex: number }) {
     super(
-      `the data directory was rolled back: this node acknowledged Raft entries up to ${known.committed} ` +
-        `to node ${known.leader}, but its log ends at ${known.lastIndex}. ` +
+      `the data directory was rolled back: this node acknowledged Raft entries up to ${details.committed} ` +
+        `to node ${details.leader}, but its log ends at ${details.lastIndex}. ` +
         `Votes, fences and messages may also have been lost`,
     );
   }
 }
 
 /** @internal */
-export function busy(why: string): BusyError {
-  return new BusyError(`Raft is busy: ${why}. Retry later.`);
+export function busy(reason: string): BusyError {
+  return new BusyError(`Raft is busy: ${reason}. Retry later.`);
 }
 
 /** Returns the error for a proposal that the core rejected. @internal */

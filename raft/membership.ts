@@ -135,7 +135,7 @@ const IDS: Field<readonly number[]> = mapped(list(u32), {
   from: (ids: readonly number[]) => [...ids],
   to(ids) {
     if (ids.every((id, i) => id > (ids[i - 1] ?? 0))) return ids;
-    throw new MalformedError("configuration with ids that are zero or not ascending");
+    throw new MalformedError(`invalid configuration: node ids ${ids} are not ascending from 1`);
   },
 });
 
@@ -146,10 +146,10 @@ export const CONFIGURATION: Field<Configuration> = mapped(
     from: (config: Configuration) => config,
     to(config) {
       if (members(config).length > 2 * MAX_MEMBERS) {
-        throw new MalformedError("configuration with too many members");
+        throw new MalformedError(`configuration exceeds the limit of ${2 * MAX_MEMBERS} members`);
       }
       if (config.learners.some((id) => config.voters.includes(id))) {
-        throw new MalformedError("configuration with a node that is both voter and learner");
+        throw new MalformedError("configuration lists a node as both voter and learner");
       }
       return config;
     },

@@ -118,7 +118,9 @@ export function decodeMessage(bytes: Uint8Array): Message {
   // entry.
   const reader = new ByteReader(hasData ? bytes.slice() : bytes);
   const format = reader.u8();
-  if (format !== FORMAT) throw new MalformedError(`message format ${format}, expected ${FORMAT}`);
+  if (format !== FORMAT) {
+    throw new MalformedError(`unsupported message format ${format}: expected ${FORMAT}`);
+  }
   if (reader.u8() === 0 || type === undefined) {
     throw new MalformedError(`unknown message type ${bytes[1]}`);
   }
@@ -156,13 +158,15 @@ function checkedEntries({ entries, prevIndex, prevTerm, term }: AppendRequest): 
   return entries.map((entry, i) => {
     const before = entries[i - 1]?.term ?? prevTerm;
     if (entry.term < before || entry.term > term) {
-      throw new MalformedError(`entry of term ${entry.term} follows one of term ${before}`);
+      throw new MalformedError(`invalid entry term ${entry.term}: expected ${before} to ${term}`);
     }
     if (entry.data.length > MAX_COMMAND_BYTES) {
-      throw new MalformedError(`entry of ${entry.data.length} bytes is too large`);
+      throw new MalformedError(
+        `entry size ${entry.data.length} exceeds the limit of ${MAX_COMMAND_BYTES} bytes`,
+      );
     }
     if (entry.kind === "config" && decodeConfiguration(entry.data).voters.length === 0) {
-      throw new MalformedError("configuration without voters");
+      throw new MalformedError("configuration has no voters");
     }
     return { ...entry, index: prevIndex + 1 + i };
   });

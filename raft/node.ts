@@ -139,7 +139,7 @@ export class RaftNode {
   /** Timer for the next tick, or `null` if the node is idle. */
   #tick: Timer | null = null;
   /** Timer for this node's delayed campaign (see `onLeaderDown`). */
-  #turn: Timer | null = null;
+  #campaignTimer: Timer | null = null;
   /** Whether a local snapshot is being encoded, and whether a snapshot from the leader is being decoded. */
   #isEncoding = false;
   #isDecoding = false;
@@ -216,8 +216,8 @@ export class RaftNode {
     return this.#failure === null && this.#core.role === "leader";
   }
 
-  /** Whether this node is the leader and the only voter. If so, nothing can commit without it, even after it stops. */
-  get isAlone(): boolean {
+  /** Whether this node is the leader and the only voter. If so, no entry can commit without this node. */
+  get isSoleVoter(): boolean {
     return isSoleLeader(this.#core);
   }
 
@@ -259,9 +259,9 @@ export class RaftNode {
         if (isOpen) this.#guard(() => core.campaign());
         this.#schedule();
       };
-      this.#turn?.cancel();
+      this.#campaignTimer?.cancel();
       if (before === 0) campaign();
-      else this.#turn = this.#options.clock.after(before * CAMPAIGN_STAGGER_MS, campaign);
+      else this.#campaignTimer = this.#options.clock.after(before * CAMPAIGN_STAGGER_MS, campaign);
       this.#schedule();
     });
   }
@@ -280,7 +280,8 @@ export class RaftNode {
       }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
-      this.#options.logger.log("warn", "raft: message dropped", { from, reason: error.message });
+      const reason = error.message;
+      this.#options.logger.log("warn", "raft: dropped an invalid message", { from, reason });
       return;
     }
     if (message.type === "SnapshotChunk") this.#guard(() => this.#decodeAndStep(message));
@@ -440,7 +441,7 @@ export class RaftNode {
    * @throws {NotRaftLeaderError | MembershipChangeError | RaftTimeoutError}
    */
   async transferLeadership(to: number, options: WaitOptions): Promise<void> {
-    this.#mustLead();
+    this.#requireLeader();
     const core = this.#core;
     const { term } = core;
     const rejection = core.transferLeadership(to);
@@ -470,7 +471,7 @@ export class RaftNode {
       isWanted?: () => boolean;
     },
   ): Promise<void> {
-    this.#mustLead();
+    this.#requireLeader();
     let isProposed = false;
     await this.#conditions.wait(() => {
       const { state } = this.#core;
@@ -478,7 +479,7 @@ export class RaftNode {
         return state.configs.index <= state.log.committed && !isJoint(state.config);
       }
       if (isProposed) return false;
-      this.#mustLead();
+      this.#requireLeader();
       if (isWanted?.() === false) {
         throw new MembershipChangeError("The membership change is no longer needed.");
       }
@@ -496,7 +497,7 @@ export class RaftNode {
     });
   }
 
-  #mustLead(): void {
+  #requireLeader(): void {
     if (this.#stopped) throw this.#stoppedError();
     if (this.#core.role !== "leader") throw new NotRaftLeaderError(this.#core.leader);
   }
@@ -504,7 +505,7 @@ export class RaftNode {
   /** Stops the node and rejects all pending calls. Does not close the store. */
   stop(): Promise<void> {
     if (!this.#stopped) {
-      this.#shutDown(new RaftStoppedError("The Raft node was stopped."));
+      this.#shutDown(new RaftStoppedError(`Raft was stopped on node ${this.#options.id}.`));
       // Pending writes may still become durable, but this is not reported.
       this.#durable.close();
     }
@@ -514,7 +515,7 @@ export class RaftNode {
   #shutDown(reason: Error): void {
     this.#stopped = true;
     this.#tick?.cancel();
-    this.#turn?.cancel();
+    this.#campaignTimer?.cancel();
     const unknown = new OutcomeUnknownError(
       `${reason.message} The command may or may not be committed.`,
     );
@@ -529,8 +530,8 @@ export class RaftNode {
   #stoppedError(): Error {
     return new RaftStoppedError(
       this.#failure
-        ? `The Raft node failed: ${this.#failure.message}`
-        : "The Raft node was stopped.",
+        ? `Raft failed on node ${this.#options.id}: ${this.#failure.message}`
+        : `Raft was stopped on node ${this.#options.id}.`,
     );
   }
 
@@ -682,20 +683,21 @@ export class RaftNode {
     const index = this.#core.state.log.applied, snapshot = this.#options.stateMachine.snapshot();
     if (snapshot instanceof Uint8Array) return this.#compact(index, snapshot);
     this.#isEncoding = true;
-    let isLater = false;
+    let isAsync = false;
     this.#runSteps(snapshot, (data) => {
       this.#isEncoding = false;
       this.#compact(index, data);
-      if (isLater) this.#schedule();
+      if (isAsync) this.#schedule();
     });
-    isLater = true;
+    isAsync = true;
   }
 
   #compact(index: number, data: Uint8Array): void {
     if (data.length > MAX_SNAPSHOT_BYTES) {
       // Failing here would stop every node of the group at the same entry, so let the log grow instead.
       const sizes = { snapshotBytes: data.length, snapshotBytesMax: MAX_SNAPSHOT_BYTES };
-      this.#options.logger.log("error", "raft: snapshot too large, log not compacted", sizes);
+      const event = "raft: snapshot is too large; the log cannot be compacted";
+      this.#options.logger.log("error", event, sizes);
       const text = `snapshot size ${data.length} exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes`;
       return this.#options.onSnapshot?.(new Error(text));
     }

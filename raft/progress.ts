@@ -19,7 +19,7 @@ export class Progress {
   match: number;
   /** Index of the next entry to send. */
   next: number;
-  /** In *probe*: whether a message is in flight. Its reply, or the next heartbeat reply, allows another one. */
+  /** In *probe*: whether a probe is in flight. Its reply, or the next heartbeat reply, allows another probe. */
   probeSent = false;
   /** Whether the follower has replied since the last quorum check. Initially true, as a new leader's grace period. */
   recentlyActive = true;
@@ -55,7 +55,7 @@ export class Progress {
     this.#missedChecks = 0;
   }
 
-  /** Consecutive quorum checks without progress despite missing committed entries. It suggests a stalled disk. */
+  /** See `#stalledChecks`. A high number suggests that the follower's disk is stalled. */
   get stalledChecks(): number {
     return this.#stalledChecks;
   }

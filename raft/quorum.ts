@@ -40,8 +40,8 @@ export function quorumValue(config: Configuration, valueOf: (id: number) => numb
 }
 
 /** Whether the voters that satisfy the predicate form a quorum. */
-export function hasQuorum(config: Configuration, isOne: (id: number) => boolean): boolean {
-  return quorumValue(config, (id) => isOne(id) ? 1 : 0) >= 1;
+export function hasQuorum(config: Configuration, predicate: (id: number) => boolean): boolean {
+  return quorumValue(config, (id) => predicate(id) ? 1 : 0) >= 1;
 }
 
 /** Tallies an election. Voters that have not replied are absent from `votes`. */

@@ -207,7 +207,7 @@ export class RaftLog {
     this.#entries = [];
     this.#committed = this.#applied = location.index;
     this.#submitFrom = location.index + 1;
-    // Nothing counts as durable until the snapshot is.
+    // No entry counts as durable until the snapshot has been written to disk.
     this.#stable = 0;
   }
 }

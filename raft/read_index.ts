@@ -5,9 +5,9 @@
  * quorum has confirmed its leadership. A round that was sent before the read does not count. A new leader's commit
  * index may be stale until it commits an entry in its term, so reads wait until then.
  *
- * Reads share rounds, and at most one round for reads is in flight. Empty polls cause hundreds of rounds per second, so
- * a round goes only to the members that acknowledged the previous one first. If they do not reply, the next tick sends
- * a round to all members.
+ * Reads share rounds, and at most one round for reads is in flight. Consumers that poll idle partitions cause hundreds
+ * of rounds per second. To save messages, a round goes only to the members that were the first to acknowledge the
+ * previous round. If they do not reply, the next tick sends a round to all members.
  *
  * @module
  */

@@ -80,8 +80,8 @@ function handleRejection(state: CoreState, progress: Progress, reply: AppendRepl
     return progress.becomeProbe(progress.match + 1);
   }
   if (reply.index !== progress.next - 1) return;
-  const agree = state.log.findConflictByTerm(reply.hintIndex, reply.hintTerm);
-  progress.becomeProbe(Math.min(reply.index, agree.index + 1));
+  const lastMatch = state.log.findConflictByTerm(reply.hintIndex, reply.hintTerm);
+  progress.becomeProbe(Math.min(reply.index, lastMatch.index + 1));
 }
 
 function handleAccepted(state: CoreState, progress: Progress, reply: AppendReply): void {

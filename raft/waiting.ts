@@ -42,7 +42,9 @@ export class ProposalWaiters {
     // A pending proposal at the same index was truncated. It may still be committed, because another node may have it
     // and become leader (figure 8). This node would not detect that, so the outcome is unknown.
     this.#byIndex.get(index)?.reject(
-      new OutcomeUnknownError(`The command at entry ${index} was removed from this node's log.`),
+      new OutcomeUnknownError(
+        `The command at entry ${index} was truncated from this node's log, but may still be committed.`,
+      ),
     );
     this.#byIndex.set(index, waiter);
     this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, waiter.deadlineMs);
@@ -68,7 +70,9 @@ export class ProposalWaiters {
       if (at > index) continue;
       this.#byIndex.delete(at);
       waiter.reject(
-        new OutcomeUnknownError(`Entry ${at} was replaced by a snapshot up to entry ${index}.`),
+        new OutcomeUnknownError(
+          `The outcome of the command at entry ${at} is unknown, because a snapshot up to entry ${index} replaced it.`,
+        ),
       );
     }
   }

@@ -99,7 +99,7 @@ export async function startNode(
 ): Promise<Node> {
   checkConfig(config);
   const node = new RunningNode(config, world);
-  signal?.addEventListener("abort", () => node.endStart(signal.reason), { once: true });
+  signal?.addEventListener("abort", () => node.abortStart(signal.reason), { once: true });
   try {
     signal?.throwIfAborted();
     await node.start();
@@ -140,7 +140,7 @@ class RunningNode implements Node {
   #rejection: DirectoryRejectedError | null = null;
   #stopErasure: (() => void) | null = null;
   /** Aborts a start in progress. */
-  readonly #startEnd = new AbortController();
+  readonly #startAbort = new AbortController();
   #isServing = false;
 
   // `start` creates these in this order. They are closed in reverse order.
@@ -276,9 +276,9 @@ class RunningNode implements Node {
     const start = { run: this.#epochs.current, incarnation, durability: this.#config.durability };
     this.#world.segmentEvents?.emit(restartEvent(this.#store.list(), start));
     await this.#listen();
-    this.#startEnd.signal.throwIfAborted();
+    this.#startAbort.signal.throwIfAborted();
     await this.#makeOrJoinCluster();
-    await this.#remindOfBucket();
+    await this.#warnIfNoBackup();
     await this.#startRaft();
     this.metrics.register(
       this.jobs,
@@ -317,7 +317,7 @@ class RunningNode implements Node {
     this.#isAnnounced = true;
     this.#services.start();
     await this.#waitUntilAnnounced();
-    this.#startEnd.signal.throwIfAborted();
+    this.#startAbort.signal.throwIfAborted();
     if (this.#store.failure) throw this.#store.failure;
     this.#broker = this.#services.broker;
     this.#isServing = true;
@@ -333,9 +333,9 @@ class RunningNode implements Node {
   }
 
   /** Makes {@link start} fail with `reason`, unless it has finished. */
-  endStart(reason: unknown): void {
+  abortStart(reason: unknown): void {
     if (!this.#isServing) this.#disconnectPeers();
-    this.#startEnd.abort(reason);
+    this.#startAbort.abort(reason);
   }
 
   stop(): Promise<void> {
@@ -513,9 +513,11 @@ class RunningNode implements Node {
     };
     const admission = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "reject" in admission;
-    // A rejection without a code means that the caller lacks this node's password, so it doesn't count.
+    // A rejection without a code means that the caller lacks this node's password, so the caller is not recorded.
     if (isEarly && admission.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
-    if ("ok" in admission && hello.clusterId !== NO_CLUSTER) this.#mustKnow(hello).catch(() => {});
+    if ("ok" in admission && hello.clusterId !== NO_CLUSTER) {
+      this.#stopIfUnknownMember(hello).catch(() => {});
+    }
     // The address in the handshake is more recent than the one in metadata.
     if ("ok" in admission && side === "incoming" && hello.purpose === "stream") {
       this.#peers?.setAddress(hello.nodeId, hello.raftAddress);
@@ -524,11 +526,11 @@ class RunningNode implements Node {
   };
 
   /**
-   * ⛔ Stops this node if it is the only voter and an unknown cluster member connects. Its data directory was then rolled
-   * back to a time when the node was alone. It needs no peer to become leader and contacts none, so no peer can reject
-   * it. It would continue as a second cluster (split brain).
+   * ⛔ Stops this node if it is the only voter and an unknown cluster member connects. That means that this node's data
+   * directory was rolled back to a time when it was the only node. As the only voter it elects itself and contacts no
+   * peer, so no peer can reject it. It would continue as a second cluster (split brain).
    */
-  async #mustKnow({ nodeId, incarnation, raftAddress }: Hello): Promise<void> {
+  async #stopIfUnknownMember({ nodeId, incarnation, raftAddress }: Hello): Promise<void> {
     const isUnknownNode = () => {
       const { nodes, removed } = this.#machine.state;
       return !nodes.has(nodeId) && !removed.has(incarnation);
@@ -548,7 +550,7 @@ class RunningNode implements Node {
 
   async #makeOrJoinCluster(): Promise<void> {
     const identity = this.#identity;
-    const { signal } = this.#startEnd;
+    const { signal } = this.#startAbort;
     const parts = { ...this.#world, logger: this.#logger, peers: this.#peers!, signal };
     const { join } = this.#config;
     if (identity.clusterId !== null) return logExistingMembership(this.#logger, identity, join);
@@ -561,7 +563,7 @@ class RunningNode implements Node {
   }
 
   /** Warns if a restored cluster runs without a backup, which is probably an oversight. */
-  async #remindOfBucket(): Promise<void> {
+  async #warnIfNoBackup(): Promise<void> {
     if (!this.#identity.awaitsBucket) return;
     if (this.#config.bucket === undefined) {
       return this.#logger.log("warn", "restored cluster has no backup: start it with --bucket");
@@ -600,7 +602,7 @@ class RunningNode implements Node {
       send: (to, message) => void METADATA_RPC.raft.send(this.#peers!, to, message),
       // Only the bootstrap node may start as the sole voter, and only with an empty log.
       bootstrap: this.#identity.isBootstrapNode,
-      signal: this.#startEnd.signal,
+      signal: this.#startAbort.signal,
       onSnapshot: (error) => error ? snapshots.failed(error) : snapshots.succeeded(),
       onStatus: () => this.#raftChanged(),
       ...(snapshotEntries !== undefined && { snapshotEntries }),
@@ -609,7 +611,7 @@ class RunningNode implements Node {
 
   async #waitUntilAnnounced(): Promise<void> {
     const { clock } = this.#world;
-    const { signal } = this.#startEnd;
+    const { signal } = this.#startAbort;
     const ended = Promise.withResolvers<void>();
     signal.addEventListener("abort", () => ended.resolve());
     if (signal.aborted) return;
@@ -622,7 +624,7 @@ class RunningNode implements Node {
       // ⛔ The node may have missed the creation of the first user.
       const isClosed = !this.#passwords.areNeeded && !this.#identity.hadUsers;
       const text = "no contact with the quorum; serving clients with limited functionality" +
-        (isClosed ? ", and only authenticated ones (walrus cli --data-dir)" : "");
+        (isClosed ? "; only authenticated clients are accepted (walrus cli --data-dir)" : "");
       this.#logger.log("warn", text);
     }
   }
@@ -653,19 +655,19 @@ class RunningNode implements Node {
     this.#rejection ??= new DirectoryRejectedError(why);
     this.#disconnectPeers();
     if (this.#isServing) this.stop();
-    else this.#startEnd.abort(this.#rejection);
+    else this.#startAbort.abort(this.#rejection);
   }
 
   /**
-   * Handles a storage failure. The node disconnects from its peers, so that its partitions fail over. If it kept
-   * responding, they would keep placing new segments on it, and none of its partitions could fail over.
+   * Handles a storage failure. The node disconnects from its peers, so that its partitions fail over. If it stayed
+   * connected, the peers would keep placing new segments on it, and none of its partitions could fail over.
    */
   #isolate(error: Error): void {
     if (this.#stopping) return;
     this.#disconnectPeers();
     this.#services!.stop();
-    const isAlone = this.#machine.state.nodes.size === 1;
-    this.#broker = localReadsOnlyBroker(this.#services!.broker, wireMessage(error), { isAlone });
+    const isOnlyNode = this.#machine.state.nodes.size === 1;
+    this.#broker = localReadsOnlyBroker(this.#services!.broker, wireMessage(error), { isOnlyNode });
   }
 
   /** ⛔ After this call the node sends nothing to its peers, and returns no result that needs their confirmation. */

@@ -13,8 +13,8 @@ import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 const MIB = 1024 * 1024;
 
 /**
- * Returns the disk space reserved for metadata, fences and urgent logs. It lets a node with a full disk start, vote and
- * trim topics. Very small stores have no reserve by default.
+ * Returns the disk space reserved for metadata, segment fences and `urgentLogs`. It lets a node with a full disk start,
+ * vote and trim topics. Stores with custom limits, as in simulations, have no reserve by default.
  */
 function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   if (bounds?.storage !== undefined && bounds.reserve === undefined) return {};
@@ -25,8 +25,9 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 }
 
 /**
- * Derives the log store's buffer limits from the memory budget. The pool holds one write backlog and the two chunks at
- * its ends. Journal records stay in these buffers until a checkpoint, so the same memory share bounds them.
+ * Derives the log store's buffer limits from the memory budget. The buffer pool holds the pending writes, plus a partly
+ * filled chunk at each end. Journal records stay in these buffers until a checkpoint, so the pool's size also limits
+ * the journal bytes between checkpoints.
  */
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =

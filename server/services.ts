@@ -191,7 +191,7 @@ export class Services {
     const leases = this.#leases = new Leases({ ...base, quorumContactMs });
     const leadershipChecks = new LeadershipChecks({
       clock,
-      isAlone: () => raft.isAlone,
+      isAlone: () => raft.isSoleVoter,
       readIndex: () => raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS }),
     });
     const diskSpace = new DiskSpace({ ...base, availability });
@@ -471,7 +471,8 @@ export class Services {
   }
 
   /**
-   * Starts to serve replicas and to send the rollback counter, once the node has determined its uncertain replicas.
+   * Starts to serve replicas and to send the rollback counter. It first determines which local replicas may have lost
+   * acknowledged writes, for example in a power loss ("uncertain" replicas).
    *
    * ⛔ This must wait until the cluster has registered this node epoch as the latest of its data directory, and Raft has
    * accepted the node as a follower with an intact log. Otherwise a rolled-back node would vouch for lost records.

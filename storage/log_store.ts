@@ -42,10 +42,10 @@ import {
   FrameIndexes,
   type LogImage,
   type LogPoint,
-  mustBeLogName,
-  mustDifferInName,
   newLogImage,
   type StoreImage,
+  validateLogName,
+  validateUniqueNames,
   WRITABLE_LOG_ID_MAX,
 } from "./layout/mod.ts";
 import {
@@ -144,10 +144,10 @@ export class WalStore implements LogStore {
       loadExtents: (log) => cold.load(log),
       makeWarm: (log) => cold.makeWarm(log),
     });
-    mustDifferInName(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
+    validateUniqueNames(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
-    // ⛔ Retain the old journal until this process has written its own checkpoints. After a power loss before then, the
-    // next recovery replays the old journal again.
+    // ⛔ Retain the old journal until this process has written its own checkpoints. If power is lost before they are
+    // written, the next recovery replays the old journal again.
     const last = image.logs.find(({ id }) => id === CATALOG_LOG_ID) ??
       newLogImage(CATALOG_LOG_ID, "catalog", null);
     const log = new LogState(last, { files, durability: "each" });
@@ -174,7 +174,7 @@ export class WalStore implements LogStore {
       checkpointWriter: this.#checkpointWriter = new CheckpointWriter(parts, {
         cold,
         reserve: this.#reserve,
-        mustNotHaveFailed: () => this.#mustNotHaveFailed(),
+        throwIfFailed: () => this.#throwIfFailed(),
         sequence: image.sequence,
       }),
       describe: () => this.#describe(),
@@ -263,8 +263,8 @@ export class WalStore implements LogStore {
   }
 
   create(name: string, options: LogOptions = {}): Log {
-    this.#mustBeOpen();
-    mustBeLogName(name);
+    this.#assertOpen();
+    validateLogName(name);
     if (this.#nextLogId >= U32_MAX) throw noLogIds();
     if (this.#logs.has(name)) throw new LogExistsError(`A log named ${name} already exists.`);
     const { records } = this.#commit.filling;
@@ -277,7 +277,7 @@ export class WalStore implements LogStore {
   }
 
   async delete(name: string): Promise<void> {
-    this.#mustBeOpen();
+    this.#assertOpen();
     const entry = this.#logs.get(name);
     if (entry !== undefined) this.#logs.delete(name);
     await this.#deletions.finish(name, {
@@ -306,8 +306,8 @@ export class WalStore implements LogStore {
     assert(payloadBytes !== null, "a batch's records must be complete and match its counts");
     const isControl = batch.entryCount === 0;
     // Avoid reading the name if possible. With thousands of logs, that would be a CPU cache miss.
-    const mayHaveShare = isControl || log.isCriticalLog || this.#reserve.hasUrgent;
-    const share = mayHaveShare ? this.#reserve.shareOf(log.name, isControl) : null;
+    const mayUseReserve = isControl || log.isCriticalLog || this.#reserve.hasUrgent;
+    const share = mayUseReserve ? this.#reserve.accessFor(log.name, isControl) : null;
     this.#commit.append(log, batch, payloadBytes);
     this.#commit.filling.addWaiter(
       log,
@@ -317,7 +317,10 @@ export class WalStore implements LogStore {
   }
 
   /** Wraps the waiter of an append that may use reserved space, so that a disk-full error also reaches the reserve. */
-  #watched(waiter: AppendWaiter, share: NonNullable<ReturnType<Reserve["shareOf"]>>): AppendWaiter {
+  #watched(
+    waiter: AppendWaiter,
+    share: NonNullable<ReturnType<Reserve["accessFor"]>>,
+  ): AppendWaiter {
     const appended = Promise.withResolvers<number>();
     this.#reserve.watch(share, appended.promise).then(
       (position) => waiter.resolve(position),
@@ -327,7 +330,7 @@ export class WalStore implements LogStore {
   }
 
   async sync(log: LogState): Promise<void> {
-    this.#mustNotHaveFailed();
+    this.#throwIfFailed();
     // Always sync an empty log, because it may not exist on disk yet.
     if (log.endPosition > 0 && log.durablePosition === log.endPosition) return;
     await this.#commit.sync();
@@ -337,10 +340,10 @@ export class WalStore implements LogStore {
     const { changes, endPosition: position } = log;
     await this.sync(log);
     if (log.extentsSyncedPosition >= position) return;
-    this.#mustTakeChanges(log);
+    this.#assertWritable(log);
     await this.#commit.moveToExtents(log);
-    this.#mustTakeChanges(log);
-    this.#mustBeInExtents(log, { position, changes });
+    this.#assertWritable(log);
+    this.#requireInExtents(log, { position, changes });
   }
 
   seal(log: LogState): void {
@@ -358,23 +361,23 @@ export class WalStore implements LogStore {
   // Internals.
 
   async #withExtents(log: LogState, change: () => Promise<void>): Promise<void> {
-    this.#mustTakeChanges(log);
+    this.#assertWritable(log);
     await this.#cold.withExtents(log, change);
   }
 
   async #findAndTruncateTail(log: LogState, position: number): Promise<void> {
     for (;;) {
       const { changes } = log;
-      this.#mustTakeChanges(log);
+      this.#assertWritable(log);
       // The retained records must be durable first, because recovery does not scan before a truncation point.
       await this.#commit.sync();
-      this.#mustTakeChanges(log);
+      this.#assertWritable(log);
       if (position === log.endPosition) return;
       checkRange(log, position);
       if (log.hasJournaled) {
         const end = log.writtenPosition;
         await this.#commit.moveToExtents(log);
-        this.#mustBeInExtents(log, { position: end, changes });
+        this.#requireInExtents(log, { position: end, changes });
         continue;
       }
       // Records that moved during or after the synced cycle are durable only in the journal, so sync again.
@@ -398,17 +401,17 @@ export class WalStore implements LogStore {
   async #findAndTrimHead(log: LogState, position: number): Promise<void> {
     for (;;) {
       const { changes } = log;
-      this.#mustTakeChanges(log);
+      this.#assertWritable(log);
       if (position <= log.start.position) return;
       if (position > log.writtenPosition) await this.#commit.sync();
       checkRange(log, position);
       if (position > log.extentsWritten.position) {
         await this.#commit.moveToExtents(log);
-        this.#mustBeInExtents(log, { position, changes });
+        this.#requireInExtents(log, { position, changes });
         continue;
       }
       const { point, extentIndex } = await this.reader.pointAt(log, position);
-      this.#mustTakeChanges(log);
+      this.#assertWritable(log);
       if (log.changes !== changes) continue;
       if (point.position <= log.start.position) return; // A concurrent trim finished first.
       // The extents may have changed during the read. Extents that are allocated but not yet written may follow the
@@ -423,7 +426,7 @@ export class WalStore implements LogStore {
 
   /**
    * Starts this process's journal epoch. Must be called before the first append. If the disk is full, the epoch starts
-   * with the first append that finds free space. Until then, reads succeed and appends are rejected.
+   * with the first append that finds free space. While the disk is full, reads succeed and appends are rejected.
    *
    * @throws {DiskError}
    */
@@ -448,7 +451,7 @@ export class WalStore implements LogStore {
     if (state.cold === null) this.#cold.makeWarm(state);
     else await this.#cold.loadDeletedCold(state);
     await this.#commit.inFlightDone();
-    this.#mustNotHaveFailed();
+    this.#throwIfFailed();
     const { filling } = this.#commit;
     this.#commit.journaled.drop(state);
     filling.records.push({ kind: "deleted", logId: state.id });
@@ -460,7 +463,7 @@ export class WalStore implements LogStore {
   #add(image: LogImage): WalLog {
     const { files } = this.#parts;
     const { durability } = this.#identity;
-    const isCriticalLog = this.#reserve.shareOf(image.name, false) === "critical";
+    const isCriticalLog = this.#reserve.accessFor(image.name, false) === "critical";
     const log = new WalLog(image, { durability, files, isCriticalLog, store: this });
     this.#logs.set(image.name, log);
     if (isCriticalLog) this.#reserve.criticalLogs.add(log);
@@ -590,7 +593,7 @@ export class WalStore implements LogStore {
       await this.#checkpoints.idle();
       if (failure !== null) return;
       // ⛔ The clean flag guarantees that no data is missing, so all files must be synced first.
-      this.#mustNotHaveFailed();
+      this.#throwIfFailed();
       await this.#commit.syncDirtyFiles();
       // If records remain only in the journal, the shutdown is not clean, because the next start must replay them.
       if (this.#commit.journaled.bytes === 0) await this.#markClean();
@@ -608,7 +611,7 @@ export class WalStore implements LogStore {
       before = this.#commit.journaled.bytes;
       if (before === 0) return;
       // A failed store has no further cycles to wait for.
-      this.#mustNotHaveFailed();
+      this.#throwIfFailed();
       this.#commit.moveSomeToExtents(this.#parts.limits.cycleMoveBytesMax);
       await this.#commit.filling.done();
       // The move runs concurrently with the cycle, and finishes later.
@@ -627,26 +630,27 @@ export class WalStore implements LogStore {
   }
 
   /** Throws if a full disk kept records out of the log's extents. Truncation, trimming and verification need them. */
-  #mustBeInExtents(log: LogState, seen: { position: number; changes: number }): void {
+  #requireInExtents(log: LogState, expected: { position: number; changes: number }): void {
     if (
-      log.extentsWritten.position >= seen.position || log.isClosed || log.changes !== seen.changes
+      log.extentsWritten.position >= expected.position || log.isClosed ||
+      log.changes !== expected.changes
     ) return;
     throw new DiskFullError(
-      `Failed to write log ${log.name} to its extents: the disk is full. Free disk space and retry.`,
+      `Failed to write log ${log.name} to the data files: the disk is full. Free disk space and retry.`,
     );
   }
 
-  #mustBeOpen(): void {
-    this.#mustNotHaveFailed();
-    if (this.#isClosed) throw new LogClosedError("The store is closed.");
+  #assertOpen(): void {
+    this.#throwIfFailed();
+    if (this.#isClosed) throw new LogClosedError("The log store is closed.");
   }
 
-  #mustNotHaveFailed(): void {
+  #throwIfFailed(): void {
     if (this.#commit.failure !== null) throw this.#commit.failure;
   }
 
-  #mustTakeChanges(log: LogState): void {
-    this.#mustBeOpen();
+  #assertWritable(log: LogState): void {
+    this.#assertOpen();
     if (log.isClosed) throw new LogClosedError(`Log ${log.name} is closed.`);
   }
 }
@@ -658,7 +662,7 @@ function noLogIds(): DiskFullError {
 }
 
 /** Shared empty result. It avoids allocations when `damage` is polled for tens of thousands of logs. */
-const UNDAMAGED: readonly CorruptRange[] = [];
+const NO_CORRUPTION: readonly CorruptRange[] = [];
 
 /** Implements {@link Log}. It extends {@link LogState}, so that an append touches only one object per log. */
 class WalLog extends LogState implements Log {
@@ -694,7 +698,7 @@ class WalLog extends LogState implements Log {
         fileOffset,
       }];
     }
-    return this.damaged.length === 0 ? UNDAMAGED : this.damaged.map(toCorruptRange);
+    return this.damaged.length === 0 ? NO_CORRUPTION : this.damaged.map(toCorruptRange);
   }
   get certain(): boolean {
     return !this.isUncertain;

@@ -87,7 +87,7 @@ Deno.test("LogStore.close() waits for reads in progress, and rejects later ones"
   for (; !isClosed; await undefined) reads.push(read(reads.length % 60));
   await closing;
   const outcomes = new Set(await Promise.all(reads));
-  assert.deepEqual([...outcomes], ["read", "LogClosedError: The store is closed."]);
+  assert.deepEqual([...outcomes], ["read", "LogClosedError: The log store is closed."]);
 });
 
 Deno.test("LogStore.delete() frees the log's space", async () => {

@@ -115,7 +115,7 @@ export async function openLogStore(
     await files.allowChanges(disk, image.storeId);
     const { damaged, lost } = checkpoint.cold;
     if (lost.length > 0) {
-      const text = "dropped sealed logs whose records are corrupt in both copies of the cold list";
+      const text = "dropped sealed logs whose index records are corrupt in both copies";
       logger.log("error", text, { logs: lost.length });
     }
     await store.begin({ list: image.coldList, damaged, isClean: report.clean });
@@ -153,7 +153,8 @@ async function recoverAndWriteBack(
       return { checkpoint, recovered };
     }
     if (attempt === RECOVERIES_MAX) throw new UnstableDiskError(attempt);
-    // The kernel evicted pages that a failed sync had left in the cache. Treat this as a power loss on any boot id.
+    // The kernel evicted pages that a failed sync had left in the cache. Treat this as a power loss, even though the
+    // host has not rebooted.
     bootId = "";
   }
 }

@@ -45,7 +45,7 @@ const WRITER_BYTES = 128;
  *
  * No byte is allocated twice, so callers cannot observe the shared state.
  */
-class ShortArrays {
+class SmallArrayAllocator {
   /** Slab size. It is small because each live array pins its entire slab. */
   static readonly BLOCK_BYTES = 2048;
   static readonly SHORT_BYTES = 256;
@@ -54,9 +54,9 @@ class ShortArrays {
 
   /** Allocates a zeroed array. */
   take(lengthBytes: number): Uint8Array {
-    if (lengthBytes > ShortArrays.SHORT_BYTES) return new Uint8Array(lengthBytes);
+    if (lengthBytes > SmallArrayAllocator.SHORT_BYTES) return new Uint8Array(lengthBytes);
     if (this.#at + lengthBytes > this.#block.byteLength) {
-      this.#block = new ArrayBuffer(ShortArrays.BLOCK_BYTES);
+      this.#block = new ArrayBuffer(SmallArrayAllocator.BLOCK_BYTES);
       this.#at = 0;
     }
     const at = this.#at;
@@ -65,7 +65,7 @@ class ShortArrays {
   }
 }
 
-const ARRAYS: Readonly<ShortArrays> = new ShortArrays();
+const ARRAYS: Readonly<SmallArrayAllocator> = new SmallArrayAllocator();
 
 /** Copies bytes that are usually small and short-lived. The copy may share its buffer with other arrays. */
 export function copyShort(bytes: Uint8Array): Uint8Array {

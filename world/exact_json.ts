@@ -9,7 +9,7 @@
  * Matches a number that would not round-trip, such as `1.10`, `1e400` or a 64-bit id. Input without one is parsed
  * without a reviver, which is several times faster.
  */
-const ODD_NUMBER =
+const INEXACT_NUMBER =
   /(?:^|[:,[\s])-?(?:\d[\d.]{15,}|\d+\.\d*0|[\d.]+[eE][+-]?\d+|(?<=-)0)(?=[\s,\]}]|$)/;
 const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
@@ -39,7 +39,7 @@ export class ExactNumber {
  * @throws {SyntaxError}
  */
 export function parseExactJson(text: string): unknown {
-  if (!ODD_NUMBER.test(text)) return JSON.parse(text);
+  if (!INEXACT_NUMBER.test(text)) return JSON.parse(text);
   const exactly = (_name: string, value: unknown, context?: { source?: string }) => {
     const source = typeof value === "number" ? context?.source : undefined;
     return source === undefined || source === `${value}` ? value : new ExactNumber(source);

@@ -31,7 +31,7 @@ export async function* readLines(
   for await (const chunk of source) {
     let start = 0;
     for (let end; (end = chunk.indexOf(endByte, start)) >= 0; start = end + 1) {
-      mustFit(restBytes + end - start, lengthBytesMax);
+      validateLength(restBytes + end - start, lengthBytesMax);
       if (rest.length === 0) yield chunk.slice(start, end);
       else {
         rest.push(chunk.subarray(start, end));
@@ -43,13 +43,13 @@ export async function* readLines(
     if (start < chunk.length) {
       rest.push(chunk.slice(start));
       restBytes += chunk.length - start;
-      mustFit(restBytes, lengthBytesMax);
+      validateLength(restBytes, lengthBytesMax);
     }
   }
   if (rest.length > 0) yield concatBytes(rest);
 }
 
-function mustFit(lengthBytes: number, lengthBytesMax: number): void {
+function validateLength(lengthBytes: number, lengthBytesMax: number): void {
   if (lengthBytes <= lengthBytesMax) return;
   throw new RangeError(`The line exceeds the limit of ${lengthBytesMax} bytes.`);
 }

@@ -1,5 +1,6 @@
 /**
- * The injectable object store: a bucket of named objects, each of which is written atomically.
+ * The injectable object store: a bucket of named objects, each of which is written atomically. Rule U1 is defined in
+ * docs/internals/bucket-layout.md.
  *
  * @module
  */

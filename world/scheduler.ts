@@ -9,8 +9,8 @@
  * The clock cannot measure work that has not run yet, and a simulated clock does not advance within a turn. Each lane
  * therefore also has a budget for estimated and reported work. These budgets make a simulation yield too.
  *
- * Three related helpers do not divide long-running work. `nextTurn()` yields once to pending I/O, so that writes are
- * batched. `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a value.
+ * Three related helpers serve other purposes. `nextTurn()` yields once to pending I/O, so that writes are batched.
+ * `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a value for one turn.
  *
  * @module
  */
@@ -34,7 +34,7 @@ const PAUSE_MS_MAX = 500;
 
 /** A turn of at least this length (ms) starts a recovery period, in which only urgent lanes are served. */
 const LONG_TURN_MS = 25;
-/** Length of the recovery period (ms). An append needs several turns and a sync, and must not be delayed in each. */
+/** Length of the recovery period (ms). It lets an append, which needs several turns and a sync, complete undelayed. */
 const RECOVERY_MS = 5;
 
 /** Throttling of the allocation-heavy lanes under memory pressure. */
@@ -298,7 +298,7 @@ export class Scheduler {
       for (const resume of this.#resting) resume();
       this.#resting = [];
     }
-    // Serve this lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
+    // Serve one non-urgent lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
     const at = this.#rotation.findIndex(this.#isReady);
     if (at >= 0 && this.#recoveryEndMs !== null) this.#awaitRecovery(this.#recoveryEndMs - nowMs);
     else if (at >= 0) {

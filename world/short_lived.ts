@@ -10,12 +10,12 @@
 /** An empty list for {@link withItem}. */
 export const NO_ITEMS: readonly never[] = Object.freeze([]);
 
-/** Replaces an array literal. If a literal's arrays often survive a collection, V8 pretenures all later ones. */
+/** Use this instead of an array literal. If a literal's arrays often survive a GC, V8 allocates them in old space. */
 export function listOf<Item>(...items: Item[]): Item[] {
   return items;
 }
 
-/** Appends to a list that started as {@link NO_ITEMS}, and returns it. A push to `[]` would allocate 17 slots. */
+/** Appends to a list that started as {@link NO_ITEMS}, and returns it. Pushing to `[]` would allocate 17 slots. */
 export function withItem<Item>(list: readonly Item[], item: Item): readonly Item[] {
   if (list.length === 0) return listOf(item);
   (list as Item[]).push(item);

@@ -55,7 +55,9 @@ export function produceRequest(
       if (getInt16(bytes, start + ERROR_CODE_AT + topic.length) === 0) return "ok";
       const { responses } = decodeResponse(PRODUCE, bytes.subarray(start, end));
       const { errorCode, errorMessage } = responses[0]!.partitionResponses[0]!;
-      throw new FailureError(`Produce failed with error code ${errorCode}: ${errorMessage}`);
+      throw new FailureError(
+        `Produce to ${topic} failed with Kafka error code ${errorCode}: ${errorMessage}`,
+      );
     },
   };
 }

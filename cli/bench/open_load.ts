@@ -113,7 +113,7 @@ export class OpenLoad {
     return count;
   }
 
-  /** Records latencies. Responses arrive in request order, so the sequence number gives the scheduled time. */
+  /** Records latencies. Responses arrive in request order, so a response's index gives its scheduled send time. */
   #settle(responses: number, nowMs: number): void {
     const { startMs, intervalMs, sink } = this.#options;
     for (let i = 0; i < responses; i++) {

@@ -36,9 +36,14 @@ Deno.test("readPasswords() and readPem() explain why a file is invalid", async (
 });
 
 Deno.test("describeError() suggests the password flag", () => {
-  const error = new ServerError("password required: send AUTH <password> first");
-  match(
-    describeError(error, { withStack: false }),
-    /^authentication required: specify --user <name> and --password-file <path>/,
-  );
+  const messages = [
+    "password required: send AUTH <password> first",
+    "authentication required: use curl -u NAME:PASSWORD",
+  ];
+  for (const message of messages) {
+    match(
+      describeError(new ServerError(message), { withStack: false }),
+      /^authentication required: specify --user <name> and --password-file <path>/,
+    );
+  }
 });

@@ -51,15 +51,19 @@ const EXPLAINED_NAMES: ReadonlySet<string> = new Set([
   "UnstableDiskError",
 ]);
 
-/** The node's error for an unauthenticated client. The CLI replaces it with `LOGIN_HINT`. */
-const LOGIN_NEEDED = "password required: send AUTH <password> first";
+/** The text protocol's and HTTP's errors for an unauthenticated client. The CLI replaces them with `LOGIN_HINT`. */
+const LOGIN_NEEDED =
+  /password required: send AUTH <password> first|authentication required: use curl -u NAME:PASSWORD/g;
 const LOGIN_HINT =
   "authentication required: specify --user <name> and --password-file <path> (omit --user for the cluster password)";
 
 /** CLI-specific advice, appended to a client error whose message contains the given text. */
 const HINTS: readonly (readonly [words: string, hint: string])[] = [
   ["does not use TLS", " To connect without TLS, omit --tls-ca and unset WALRUS_TLS_CA."],
-  ["during the TLS handshake", " If not, omit --tls-ca and unset WALRUS_TLS_CA."],
+  [
+    "during the TLS handshake",
+    " If the node doesn't use TLS, omit --tls-ca and unset WALRUS_TLS_CA.",
+  ],
   [
     "connection refused",
     " Start a node (for example with serve --dev), or specify another node with --addr.",

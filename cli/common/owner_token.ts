@@ -41,7 +41,10 @@ export function readOwnerToken(dataDir: string): string {
   }
 }
 
-/** Doesn't follow symlinks. The caller may be root, and the node's OS user could link to a file only root can read. */
+/**
+ * Reads a file without following symlinks. The caller may be root, and the node's OS user could replace the token with
+ * a link to a file that only root can read.
+ */
 function readRegularFile(path: string): string {
   const named = Deno.lstatSync(path);
   if (!named.isFile) throw new Error("not a regular file");

@@ -22,11 +22,11 @@ export function withSubcommands(command: Command): Command[] {
 export interface ParserOutput {
   output: Output;
   /** Called with a one-line error message, without a trailing newline. */
-  complain: (line: string, command: Command) => void;
+  printError: (line: string, command: Command) => void;
 }
 
 /** Configures a command so that it never exits the process, prints one-line errors, and hides upper-case aliases. */
-export function prepare(command: Command, { output, complain }: ParserOutput): void {
+export function prepare(command: Command, { output, printError }: ParserOutput): void {
   command
     .exitOverride()
     .allowExcessArguments(false)
@@ -40,7 +40,7 @@ export function prepare(command: Command, { output, complain }: ParserOutput): v
       writeOut: (text) => output.out(text),
       writeErr: (text) => output.error(text),
       getOutHelpWidth: () => Math.max(output.columns ?? HELP_COLUMNS, HELP_COLUMNS),
-      outputError: (text) => complain(withoutUrlSecrets(oneLine(text)), command),
+      outputError: (text) => printError(withoutUrlSecrets(oneLine(text)), command),
     })
     // For `help` with an unknown command, the parser prints the full help without an explanation.
     .addHelpText("before", ({ error }) => {
@@ -61,7 +61,7 @@ export function pathOf(command: Command): string {
 }
 
 /** Adds the upper-case name as an alias, matching the text protocol. */
-export function inCapitalsToo(command: Command): Command {
+export function addUpperCaseAlias(command: Command): Command {
   return command.alias(command.name().toUpperCase());
 }
 

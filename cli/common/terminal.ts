@@ -43,18 +43,18 @@ export function processOutput(): Output {
     out: (text) => writeAll(Deno.stdout, encoder.encode(text)),
     outBytes: (bytes) => writeAll(Deno.stdout, bytes),
     error: (text) => writeAll(Deno.stderr, encoder.encode(text)),
-    paint: painterFor(wantsColour(isTerminal)),
-    paintError: painterFor(wantsColour(Deno.stderr.isTerminal())),
+    paint: painterFor(isColourEnabled(isTerminal)),
+    paintError: painterFor(isColourEnabled(Deno.stderr.isTerminal())),
   };
 }
 
 /** Maximum size of the reply to a confirmation prompt. */
-const ANSWER_BYTES_MAX = 100;
+const REPLY_BYTES_MAX = 100;
 
 /** Prompts for confirmation on the terminal. Any input other than yes means no. */
 export async function confirmAtTerminal(output: Output, question: string): Promise<boolean> {
   output.error(`${question}${YES_OR_NO}`);
-  const line = new Uint8Array(ANSWER_BYTES_MAX);
+  const line = new Uint8Array(REPLY_BYTES_MAX);
   const count = await Deno.stdin.read(line);
   if (count === null) output.error("\n"); // Ctrl-D
   return isYes(new TextDecoder().decode(line.subarray(0, count ?? 0)));
@@ -80,7 +80,7 @@ export function screenSize(): { columns: number; rows: number } {
 }
 
 /** Colours are enabled only on a terminal, and only if `NO_COLOR` is empty or unset (no-color.org). */
-function wantsColour(isTerminal: boolean): boolean {
+function isColourEnabled(isTerminal: boolean): boolean {
   return isTerminal && !Deno.env.get("NO_COLOR") && Deno.env.get("TERM") !== "dumb";
 }
 

@@ -22,10 +22,10 @@ import { checkCluster } from "./check.ts";
 import { nodesTable, topicsTable } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
-  mustConfirm,
   partitionOrTopic,
   printOk,
   printTable,
+  requireConfirmation,
   shellCommand,
   type ShellParts,
   topicName,
@@ -142,7 +142,7 @@ function printList<Name extends "nodes" | "topics">(
   return parts.withClient(async (client) => {
     const [items, nodeMetrics] = await Promise.all([
       listOf(client, name),
-      ifAllowed(client.http<LocalNode>("GET /v1/node")),
+      ifAuthorized(client.http<LocalNode>("GET /v1/node")),
     ]);
     const failure = nodeMetrics && storageFailureOf(nodeMetrics);
     if (failure !== null) parts.warn(problemLine(failure));
@@ -151,7 +151,7 @@ function printList<Name extends "nodes" | "topics">(
 }
 
 /** Returns the response, or `null` if the user isn't authorized. */
-function ifAllowed<T>(response: Promise<T>): Promise<T | null> {
+function ifAuthorized<T>(response: Promise<T>): Promise<T | null> {
   return response.catch((error) => {
     if (error instanceof ForbiddenError) return null;
     throw error;
@@ -236,7 +236,7 @@ function deleteCommand(parts: ShellParts): Command {
         // The message count is unknown if a partition has no leader, but the topic can still be deleted.
         const count = messages === null ? "" : `${messages.toLocaleString("en")} `;
         const question = `Delete ${topic} and all its ${count}messages?`;
-        await mustConfirm(parts, { question, cancelMessage: "Nothing was deleted.", yes });
+        await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
         // Pass the topic id, so that a re-created topic with the same name isn't deleted.
         await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
         printOk(parts.output);
@@ -302,7 +302,7 @@ function newBackupFolderCommand(parts: ShellParts): Command {
       parts.withClient(async (client) => {
         const question =
           "Confirm that this is the original cluster. Move its backup to a new folder?";
-        await mustConfirm(parts, { question, cancelMessage: "Nothing was changed.", yes });
+        await requireConfirmation(parts, { question, cancelMessage: "Nothing was changed.", yes });
         const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
         printOk(
           parts.output,

@@ -40,7 +40,7 @@ export function nodesTable(
   paint: Paint,
   change: ClusterChange | null = null,
 ): string[] {
-  // `watch` needs the width for its rate columns.
+  // `watch` omits the placement columns, because it needs the width for its rate columns.
   const placementKeys = PLACEMENT_KEYS.filter((key) =>
     change === null && nodes.some((node) => node[key])
   );
@@ -130,7 +130,7 @@ const FIXED_LINES = 6;
 /** Returns a one-line summary of the cluster. */
 export function clusterLine({ now, before }: ClusterChange): string {
   const { nodes, segmentCount, time, topicCount } = now.cluster;
-  // Only the queried node can appear here, because a node with failed storage stops contacting its peers.
+  // Only the queried node can report a storage failure, because a node with failed storage stops contacting its peers.
   const failed = nodes.filter((node) => node.storageFailure !== null)
     .map(({ id }) => `STORAGE FAILED on node ${id}, `).join("");
   const live = nodes.filter((node) => node.isLive).length;

@@ -60,7 +60,7 @@ function candidatesFor(
     );
     return [...flags, "--help"].map(completeWord);
   }
-  // Count the positional arguments. A flag's value is miscounted as one, which only suppresses a suggestion.
+  // Count the positional arguments. A flag's value is miscounted as an argument, which only suppresses a suggestion.
   const argumentIndex = before.filter((word) => !word.startsWith("-")).length;
   if (argumentIndex > 0) return [];
   if (command.commands.length > 0) {

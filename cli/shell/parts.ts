@@ -10,8 +10,8 @@ import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/
 import { printableJson } from "../../world/mod.ts";
 import {
   addExamples,
+  addUpperCaseAlias,
   FailureError,
-  inCapitalsToo,
   nearest,
   type Output,
   UsageError,
@@ -62,7 +62,7 @@ export interface CommandTexts {
 export function shellCommand(parts: ShellParts, options: CommandTexts): Command {
   const command = new Command(options.name).description(options.summary);
   if (options.note !== undefined) command.addHelpText("after", `\n${options.note}`);
-  return addExamples(inCapitalsToo(command), parts.prefix, options.examples);
+  return addExamples(addUpperCaseAlias(command), parts.prefix, options.examples);
 }
 
 /** Maps command names from other tools to their equivalents here, including subcommands of `users` and `groups`. */
@@ -119,7 +119,7 @@ export function topicName(text: string): string {
 }
 
 /** Prompts on a terminal before an irreversible step, unless `yes` is set. Throws `cancelMessage` if declined. */
-export async function mustConfirm(
+export async function requireConfirmation(
   { confirm }: ShellParts,
   { question, cancelMessage, yes }: {
     question: string;

@@ -20,7 +20,7 @@ export function promptCommands(parts: ShellParts, onExit: () => void): Command[]
     examples: ["help", "help put"],
   }).argument("[command]").action((name: string | undefined) => {
     if (name === undefined) return parts.output.out(listOf(commands, parts.output));
-    mustFind(commands, name).outputHelp();
+    requireCommand(commands, name).outputHelp();
   });
   commands.push(
     help,
@@ -31,7 +31,7 @@ export function promptCommands(parts: ShellParts, onExit: () => void): Command[]
 }
 
 /** Finds a command by name, ignoring case. @throws {UsageError} with a suggestion if it is unknown. */
-export function mustFind(commands: readonly Command[], name: string): Command {
+export function requireCommand(commands: readonly Command[], name: string): Command {
   const found = commands.find((command) => command.name() === name.toLowerCase());
   if (found !== undefined) return found;
   throw unknownCommandError(name, { commands, helpHint: "help" });

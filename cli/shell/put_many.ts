@@ -106,8 +106,8 @@ function failureOf(
   const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
   const unsure = unknown === null
     ? ""
-    : ` The unacknowledged ones may or may not have been written.`;
-  // Messages after the first failed one may still be acknowledged, so list the failed ones.
+    : ` The unacknowledged ${unit}s may or may not have been written.`;
+  // Messages after the first failure may still be acknowledged, so list the numbers of all failed messages.
   const which = rejected.length > 1 ? `: ${rangesOf(rejected)}` : "";
   return new FailureError(
     `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +

@@ -46,7 +46,7 @@ Deno.test("putMany() stops at a failure, and reports which message failed and ho
   );
   await rejects(putMany(failing(new OutcomeUnknownError("lost.")), lines(3), UNIT), (error) => {
     strictEqual(exitCodeOf(error), EXIT.unknown);
-    return /1 were not\. The unacknowledged ones may or may not have been written\.$/.test(
+    return /1 were not\. The unacknowledged lines may or may not have been written\.$/.test(
       (error as Error).message,
     );
   });

@@ -29,7 +29,7 @@ export type PutSource =
 /** Selects standard input when used as the message or the file name. */
 const STANDARD_INPUT = "-";
 /** Deno replaces invalid UTF-8 in arguments with this character. In files, the character is allowed. */
-const NOT_TEXT = "\ufffd";
+const REPLACEMENT_CHARACTER = "\ufffd";
 /** Larger input is rejected before it is fully buffered. Nodes accept at most 16 MiB. */
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -53,7 +53,7 @@ export function sourceOf(
       throw new UsageError("--null, --json and --whole require - or --file <path> as the source.");
     }
     const text = words.join(" ");
-    if (text.includes(NOT_TEXT)) {
+    if (text.includes(REPLACEMENT_CHARACTER)) {
       throw new UsageError(
         "The message is not valid UTF-8, so it can't be passed as an argument. Save it to a file and use " +
           `${standardInput === null ? "" : "- or "}--file <path>, with --whole.`,

@@ -20,16 +20,16 @@ import { alignedTable, counted, grouped } from "./cluster_view.ts";
 import { changesTable } from "./group_commands.ts";
 import { listOf } from "./lists.ts";
 import {
-  mustConfirm,
   partitionOrTopic,
   printOk,
   printTable,
+  requireConfirmation,
   shellCommand,
   type ShellParts,
 } from "./parts.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
-const ONE_SENT: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
+const ONE_REDRIVEN: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
 
 function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
   return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
@@ -130,7 +130,7 @@ function purgeCommand(parts: ShellParts): Command {
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
-        await mustConfirm(parts, { question, cancelMessage: "Nothing was purged.", yes });
+        await requireConfirmation(parts, { question, cancelMessage: "Nothing was purged.", yes });
         const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
         printOk(parts.output, ` ${counted(purged, "message")} purged`);
       })
@@ -165,7 +165,7 @@ function seekCommand(parts: ShellParts): Command {
     .action((partitionName: string, queue: string, { dryRun = false, json, to, yes }: SeekFlags) =>
       parts.withClient(async (client) => {
         const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
-        await mustConfirm(parts, {
+        await requireConfirmation(parts, {
           question,
           cancelMessage: "Nothing was changed.",
           yes: yes || dryRun,
@@ -249,7 +249,7 @@ function redriveCommand(parts: ShellParts): Command {
         const path = pathOf(topic, queue);
         const result = id === undefined
           ? await client.http<RedriveResult>(`POST ${path}/redrive`)
-          : await client.http(`POST ${path}/dead-letters/${id}/redrive`).then(() => ONE_SENT);
+          : await client.http(`POST ${path}/dead-letters/${id}/redrive`).then(() => ONE_REDRIVEN);
         const names = ["redriven", "already deleted", "remaining"];
         const row = [result.redriven, result.deleted, result.remaining].map(grouped);
         printTable(parts, result, {
@@ -275,7 +275,7 @@ function deleteCommand(parts: ShellParts): Command {
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question = `Delete ${printableText(queue)} and its delivery state?`;
-        await mustConfirm(parts, { question, cancelMessage: "Nothing was deleted.", yes });
+        await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
         await client.http(`DELETE ${pathOf(topic, queue)}`);
         printOk(parts.output);
       })

@@ -26,7 +26,7 @@ import { complete, pathsFrom } from "./completion.ts";
 import { historyPath, loadHistory, saveHistory } from "./history.ts";
 import { listOf } from "./lists.ts";
 import type { Interruptible, ShellParts } from "./parts.ts";
-import { mustFind, promptCommands } from "./prompt_commands.ts";
+import { promptCommands, requireCommand } from "./prompt_commands.ts";
 import { withTopicHint } from "./topic_hint.ts";
 import { splitWords } from "./words.ts";
 
@@ -49,7 +49,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   const path = isInteractive ? historyPath((name) => Deno.env.get(name)) : null;
   const history = loadHistory(path);
   const session = new ReplSession(options);
-  session.learnFromHistory(history);
+  session.cacheTopicsFromHistory(history);
   const editor = readline.createInterface({
     input: process.stdin,
     output: isInteractive ? process.stdout : undefined,
@@ -62,7 +62,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   editor.on("history", (lines: string[]) => {
     // `readline` adds a password to the history like any other line, so remove it.
     if (session.isPromptingSecret) lines.shift();
-    keepHistory(path, lines);
+    trySaveHistory(path, lines);
   });
   editor.on("SIGINT", () => {
     if (session.interrupt()) return;
@@ -71,9 +71,10 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     editor.write(null, { ctrl: true, name: "u" });
     editor.prompt();
   });
-  // Interrupt on Ctrl-D or a closed terminal. A script's input ends before its last command runs, so skip scripts.
+  // Interrupt the running command on Ctrl-D or a closed terminal. Don't do this for a script, whose input is closed
+  // before its last command has run.
   if (isInteractive) editor.on("close", () => session.interrupt());
-  if (isInteractive) await session.learnNames();
+  if (isInteractive) await session.fetchCompletionNames();
   if (isInteractive) {
     output.out(
       `Connected to ${
@@ -83,14 +84,14 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   }
   try {
     await session.run(editor);
-    if (!session.isLeft && isInteractive) output.out("\n");
+    if (!session.hasExited && isInteractive) output.out("\n");
   } finally {
     editor.close();
   }
   return session.hasFailed && !isInteractive ? EXIT.failure : EXIT.ok;
 }
 
-function keepHistory(path: string | null, lines: readonly string[]): void {
+function trySaveHistory(path: string | null, lines: readonly string[]): void {
   if (path === null) return;
   try {
     saveHistory(path, lines);
@@ -101,7 +102,7 @@ function keepHistory(path: string | null, lines: readonly string[]): void {
 
 class ReplSession {
   hasFailed = false;
-  isLeft = false;
+  hasExited = false;
   /** Whether the next line is a password, which must not be echoed or saved. */
   isPromptingSecret = false;
   readonly #client: WalrusClient;
@@ -130,17 +131,17 @@ class ReplSession {
   }
 
   /** Collects topic names for completion from the history of earlier sessions. */
-  learnFromHistory(history: readonly string[]): void {
+  cacheTopicsFromHistory(history: readonly string[]): void {
     const commands = this.#commands();
     for (const line of history.slice(0, TOPICS_MAX)) {
       const [name, topic] = line.trim().split(/\s+/);
       const command = commands.find((command) => command.name() === name);
-      if (command !== undefined) this.#learnTopic(command, topic);
+      if (command !== undefined) this.#cacheTopic(command, topic);
     }
   }
 
   /** Fetches topic names and node ids for completion. Ignores errors. */
-  async learnNames(): Promise<void> {
+  async fetchCompletionNames(): Promise<void> {
     const [topics, nodes] = await Promise.all([
       this.#client.http<TopicPage>(`GET /v1/topics?limit=${TOPICS_MAX}`)
         .then((page) => page.topics).catch(() => []),
@@ -170,29 +171,32 @@ class ReplSession {
     // Lines that arrive while a command is running are queued in order.
     for await (const line of linesOf(editor)) {
       await this.#handleLine(line);
-      if (this.isLeft) return;
+      if (this.hasExited) return;
       if (!isClosed) editor.prompt();
     }
   }
 
   async #handleLine(line: string): Promise<void> {
     const split = splitWords(line);
-    if (!split.ok) return this.#complain(split.problem);
+    if (!split.ok) return this.#printError(split.problem);
     const [name, ...words] = split.words;
     if (name === undefined) return;
     try {
       const commands = this.#commands();
-      const command = mustFind(commands, name);
+      const command = requireCommand(commands, name);
       await rootOf(commands).parseAsync(
-        [command.name(), ...withMark(command, { words, isQuoted: split.isQuoted.slice(1) })],
+        [
+          command.name(),
+          ...withEndOfOptions(command, { words, isQuoted: split.isQuoted.slice(1) }),
+        ],
         { from: "user" },
       );
-      this.#learnTopic(command, words[0]);
+      this.#cacheTopic(command, words[0]);
     } catch (error) {
       // Stop if the output is closed. Otherwise later commands would consume messages and discard them.
       if (error instanceof Deno.errors.BrokenPipe || error instanceof OutputError) throw error;
       if (!(error instanceof CommanderError)) {
-        return this.#complain(describeError(error, { withStack: false }));
+        return this.#printError(describeError(error, { withStack: false }));
       }
       // The parser has already printed its own errors. Exit code 0 means that it printed help.
       if (error.exitCode !== 0) this.hasFailed = true;
@@ -200,16 +204,16 @@ class ReplSession {
   }
 
   #commands(): Command[] {
-    const commands = promptCommands(this.#parts, () => this.isLeft = true);
-    const complain = (line: string, command: Command) =>
-      this.#complain(`${line} (see help ${pathOf(command).split(" ")[0]})`);
+    const commands = promptCommands(this.#parts, () => this.hasExited = true);
+    const printError = (line: string, command: Command) =>
+      this.#printError(`${line} (see help ${pathOf(command).split(" ")[0]})`);
     for (const command of commands.flatMap(withSubcommands)) {
-      prepare(command, { output: this.#output, complain });
+      prepare(command, { output: this.#output, printError });
     }
     return commands;
   }
 
-  #learnTopic(command: Command, word: string | undefined): void {
+  #cacheTopic(command: Command, word: string | undefined): void {
     const takesTopic = command.registeredArguments[0]?.name() === "topic";
     if (!takesTopic || word === undefined || !isTopicName(word) || word.startsWith("-")) return;
     if (this.#topics.size < TOPICS_MAX) this.#topics.add(word);
@@ -267,7 +271,7 @@ class ReplSession {
     );
   }
 
-  #complain(text: string): void {
+  #printError(text: string): void {
     this.hasFailed = true;
     this.#output.error(`${this.#output.paintError("red", "ERR")} ${text}\n`);
   }
@@ -280,7 +284,7 @@ function rootOf(commands: readonly Command[]): Command {
 }
 
 /** Inserts `--` before the first quoted word that starts with a dash, so that a message isn't parsed as flags. */
-function withMark(
+function withEndOfOptions(
   command: Command,
   { words, isQuoted }: { words: readonly string[]; isQuoted: readonly boolean[] },
 ): string[] {

@@ -9,7 +9,7 @@ import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
 import type { Replication } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
-import { mustConfirm, printOk, shellCommand, type ShellParts, topicName } from "./parts.ts";
+import { printOk, requireConfirmation, shellCommand, type ShellParts, topicName } from "./parts.ts";
 
 /** Creates the `replication` subcommand. */
 export function replicationCommand(parts: ShellParts): Command {
@@ -34,7 +34,11 @@ export function replicationCommand(parts: ShellParts): Command {
             `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
             `to ${factor} and delete the excess replicas?`;
           const yes = flags.yes || factor >= now.replicationFactor;
-          await mustConfirm(parts, { question, cancelMessage: "Nothing was changed.", yes });
+          await requireConfirmation(parts, {
+            question,
+            cancelMessage: "Nothing was changed.",
+            yes,
+          });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
           now = await client.http<Replication>(`GET ${path}`);
         }

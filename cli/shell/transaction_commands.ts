@@ -9,7 +9,13 @@ import type { Transaction, TransactionList } from "../../server/protocols/http/a
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
-import { mustConfirm, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
+import {
+  printOk,
+  printTable,
+  requireConfirmation,
+  shellCommand,
+  type ShellParts,
+} from "./parts.ts";
 
 /** Placeholder for an unknown value. */
 const NONE = "-";
@@ -69,7 +75,7 @@ function abortCommand(parts: ShellParts): Command {
           );
         }
         const question = questionOf(found);
-        await mustConfirm(parts, { question, cancelMessage: "Nothing was aborted.", yes });
+        await requireConfirmation(parts, { question, cancelMessage: "Nothing was aborted.", yes });
         await client.http(`DELETE /v1/transactions/${found.producerId}`);
         printOk(parts.output);
       })

@@ -12,9 +12,9 @@ import { FailureError, integerBetween, nearest, systemReason, UsageError } from 
 import { alignedTable, counted } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
-  mustConfirm,
   printOk,
   printTable,
+  requireConfirmation,
   shellCommand,
   type ShellParts,
   unknownCommandError,
@@ -80,7 +80,7 @@ function usersCommand(parts: ShellParts): Command {
     await parts.withClient(async (client) => {
       const list = await listOf(client, "users");
       if (list.length === 0) {
-        parts.warn("No users exist. Any client that connects like this one has the same access.");
+        parts.warn("No users exist, so all clients that can connect have the same access.");
       }
       printTable(parts, { users: list }, { json, table: () => usersTable(list) });
     });
@@ -139,7 +139,7 @@ function addCommand(parts: ShellParts): Command {
         }
         const isFirst = !known.some(({ canLogIn }) => canLogIn);
         if (isFirst) {
-          await warnOfFirstUser(client, name, { known, parts, isSure: flags.yes === true });
+          await confirmFirstUser(client, name, { known, parts, isConfirmed: flags.yes === true });
         }
         const password = await newPassword(name, flags, parts);
         const headers = { "if-none-match": "*" };
@@ -162,11 +162,11 @@ function ownerGrant({ prefix }: ShellParts): string {
 }
 
 /** Warns that the first user revokes the access of unauthenticated clients. @throws {FailureError} if declined. */
-async function warnOfFirstUser(
+async function confirmFirstUser(
   client: WalrusClient,
   name: string,
-  { isSure, known, parts }: {
-    isSure: boolean;
+  { isConfirmed, known, parts }: {
+    isConfirmed: boolean;
     known: readonly User[];
     parts: ShellParts;
   },
@@ -182,7 +182,11 @@ async function warnOfFirstUser(
         : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`),
   );
   const question = `Add ${name} now?`;
-  await mustConfirm(parts, { question, cancelMessage: "Nothing was changed.", yes: isSure });
+  await requireConfirmation(parts, {
+    question,
+    cancelMessage: "Nothing was changed.",
+    yes: isConfirmed,
+  });
 }
 
 function removeCommand(parts: ShellParts): Command {
@@ -194,7 +198,7 @@ function removeCommand(parts: ShellParts): Command {
     .action((name: string) =>
       parts.withClient(async (client) => {
         const known = await listOf(client, "users");
-        mustBeKnown(name, known);
+        requireUser(name, known);
         await client.http(`DELETE ${pathOf(name)}`);
         warnIfLastSuperuser(known.filter((user) => user.name !== name), parts);
         printOk(parts.output);
@@ -210,7 +214,7 @@ function passwordCommand(parts: ShellParts): Command {
     examples: ["users password alice", "users password billing --file billing.password"],
   })).action((name: string, flags: PasswordFlags) =>
     parts.withClient(async (client) => {
-      mustBeKnown(name, await listOf(client, "users"));
+      requireUser(name, await listOf(client, "users"));
       const password = await newPassword(name, flags, parts);
       await client.http(`PUT ${pathOf(name)}`, { password });
       printOk(parts.output);
@@ -244,7 +248,7 @@ function quotaCommand(parts: ShellParts): Command {
             "Specify at least one of --in, --out, --connections, --partitions and --group-bytes.",
           );
         }
-        const { quota: before } = mustBeKnown(name, await listOf(client, "users"));
+        const { quota: before } = requireUser(name, await listOf(client, "users"));
         const quota: Quota = {
           inBytesPerSecond: changed(before.inBytesPerSecond, flags.in),
           outBytesPerSecond: changed(before.outBytesPerSecond, flags.out),
@@ -275,14 +279,14 @@ function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
       "comma-separated operations, then topic <name>, group <name>, transaction <id> or cluster",
     )
     .action((user: string, words: string[]) => {
-      const acls = mustBeAcls(words);
+      const acls = parseAcls(words);
       return parts.withClient(async (client) => {
         const known = await listOf(client, "users");
-        if (isGrant) warnOfUnknown(user, { known, parts });
-        else mustHave(acls, mustBeKnown(user, known), parts);
+        if (isGrant) warnIfUnknownUser(user, { known, parts });
+        else requireAcls(acls, requireUser(user, known), parts);
         const change = isGrant ? { add: acls } : { remove: acls };
         await client.http(`POST ${pathOf(user)}/acls`, change);
-        if (!isGrant && acls.some(isForAll)) {
+        if (!isGrant && acls.some(isSuperuserAcl)) {
           warnIfLastSuperuser(known.filter(({ name }) => name !== user), parts);
         }
         printOk(parts.output);
@@ -291,7 +295,7 @@ function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
 }
 
 /** Parses `read,write topic logs*`. @throws {UsageError} */
-function mustBeAcls(words: readonly string[]): AclBinding[] {
+function parseAcls(words: readonly string[]): AclBinding[] {
   if (words.length > ACL_WORDS_MAX) {
     throw new UsageError(
       "Expected one resource name. If the shell expanded *, quote the pattern, as in 'logs*'.",
@@ -320,7 +324,7 @@ function oneOf<Word extends string>(known: readonly Word[], word: string, what: 
 }
 
 /** Warns if the user doesn't exist. Granting ACLs in advance is allowed, but a typo is more likely. */
-function warnOfUnknown(
+function warnIfUnknownUser(
   name: string,
   { known, parts }: { known: readonly User[]; parts: ShellParts },
 ): void {
@@ -329,13 +333,13 @@ function warnOfUnknown(
 }
 
 /** Returns whether the ACL makes its user a superuser. */
-function isForAll({ operation, resource }: AclBinding): boolean {
+function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
   return operation === "alter" && resource === "cluster";
 }
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
 function warnIfLastSuperuser(left: readonly User[], { warn }: ShellParts): void {
-  if (left.some(({ canLogIn, acls }) => canLogIn && acls.some(isForAll))) {
+  if (left.some(({ canLogIn, acls }) => canLogIn && acls.some(isSuperuserAcl))) {
     return;
   }
   warn(
@@ -345,10 +349,10 @@ function warnIfLastSuperuser(left: readonly User[], { warn }: ShellParts): void 
 }
 
 /** Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed. @throws {FailureError} */
-function mustHave(acls: readonly AclBinding[], user: User, parts: ShellParts): void {
-  const textOf = (right: AclBinding) => aclsByResource([right])[0]!;
-  const had = user.acls.map(textOf);
-  const missing = acls.map(textOf).filter((text) => !had.includes(text));
+function requireAcls(acls: readonly AclBinding[], user: User, parts: ShellParts): void {
+  const textOf = (acl: AclBinding) => aclsByResource([acl])[0]!;
+  const grantedAcls = user.acls.map(textOf);
+  const missing = acls.map(textOf).filter((text) => !grantedAcls.includes(text));
   if (missing.length === 0) return;
   throw new FailureError(
     `${user.name} has no ACL for ${missing.join(" or ")}, so nothing was revoked. ` +
@@ -361,7 +365,7 @@ function pathOf(user: string): `/v1/users/${string}` {
 }
 
 /** Returns the named user. @throws {FailureError} with a suggestion if it doesn't exist. */
-function mustBeKnown(name: string, users: readonly User[]): User {
+function requireUser(name: string, users: readonly User[]): User {
   const known = users.find((user) => user.name === name);
   if (known !== undefined) return known;
   throw new FailureError(`Unknown user ${name}.${hintFor(name, users)}`);
@@ -415,7 +419,7 @@ async function firstLineOf(source: AsyncIterable<Uint8Array>, label: string): Pr
     }
   } catch (error) {
     throw new FailureError(
-      `No password found in the first line of ${label}: ${(error as Error).message}`,
+      `Can't read the password from ${label}: ${(error as Error).message}`,
     );
   }
   throw new FailureError(`No password found in the first line of ${label}.`);

@@ -52,7 +52,7 @@ export async function watchCluster(
       } catch (error) {
         const isUnread = error instanceof Deno.errors.BrokenPipe || error instanceof OutputError;
         if (before === null || isUnread) throw error;
-        complain(error, { output, isScreen });
+        printError(error, { output, isScreen });
       }
       if (left > 1) await pause(flags.interval * 1000, signal);
     }
@@ -94,7 +94,7 @@ function draw(
   output.out(HOME + [...lines, "", hint].join(`${CLEAR_LINE}\r\n`) + CLEAR_LINE + CLEAR_BELOW);
 }
 
-function complain(
+function printError(
   error: unknown,
   { output, isScreen }: { output: Output; isScreen: boolean },
 ): void {

@@ -112,7 +112,7 @@ Deno.test("parseRequest() reports the error and the expected syntax", () => {
 
 Deno.test("parseRequest() rejects an overlong argument list", () => {
   const { error } = parse(`REGISTER logs${" rf=1".repeat(20_000)}`);
-  match(error, /^arguments of \d+ bytes are too large, the limit is \d+: REGISTER </);
+  match(error, /^arguments of \d+ bytes exceed the limit of \d+ bytes: REGISTER </);
 });
 
 Deno.test("parseRequest() quotes only the start of an invalid request, and escapes control characters", () => {

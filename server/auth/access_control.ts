@@ -91,7 +91,7 @@ export class AccessControl {
     this.#anonymous = new AnonymousCaller({
       ...parts,
       isOpen: () => this.isOpen,
-      isUnsure: () => this.#isUnsure,
+      isOpenUnknown: () => this.#isOpenUnknown,
     });
   }
 
@@ -103,7 +103,7 @@ export class AccessControl {
   }
 
   /** Whether this node cannot determine yet if the cluster {@link isOpen}. */
-  get #isUnsure(): boolean {
+  get #isOpenUnknown(): boolean {
     const { areUsersKnown, mayHaveUsers, passwords, users } = this.#parts;
     return !passwords.areNeeded && users().byName.size === 0 && mayHaveUsers() === null &&
       !areUsersKnown();
@@ -161,7 +161,10 @@ export class AccessControl {
     return matching[0]?.caller ?? null;
   }
 
-  /** See `Access.keyScope`. An owner's scope omits the secret: it must not change when the first user is created. */
+  /**
+   * See `Access.keyScope`. The scope of the cluster password and of the owner token omits the cluster-wide secret,
+   * because their scope must not change when the first user is created.
+   */
   keyScopeOf(name: string): string {
     const { byName, secret } = this.#parts.users();
     return byName.has(name) ? `${name} ${secret.toHex()}` : name;
@@ -202,7 +205,7 @@ export class AccessControl {
   ): Promise<BrokerCaller | null> {
     const user = this.findUser(name);
     // Check a dummy credential for an unknown user, so that timing doesn't reveal which users exist.
-    const credential = user?.credentials[0] ?? this.#unknown(name, "SCRAM-SHA-256");
+    const credential = user?.credentials[0] ?? this.#dummyCredential(name, "SCRAM-SHA-256");
     const isValid = await this.#passwordChecks.check({
       credential,
       password,
@@ -224,16 +227,16 @@ export class AccessControl {
     mechanism: ScramMechanism,
   ): ScramCredential {
     return user?.credentials.find((credential) => credential.mechanism === mechanism) ??
-      this.#unknown(name, mechanism);
+      this.#dummyCredential(name, mechanism);
   }
 
-  /** Created lazily, so that a node without users consumes no random numbers for it. */
+  /** The password checker. It is created lazily, so that a node without users draws no random numbers for its key. */
   get #passwordChecks(): PasswordChecks {
     const { random } = this.#parts;
     return this.#checks ??= new PasswordChecks({ random });
   }
 
-  #unknown(name: string, mechanism: ScramMechanism): ScramCredential {
+  #dummyCredential(name: string, mechanism: ScramMechanism): ScramCredential {
     return unknownUserCredential(name, { mechanism, secret: this.#parts.users().secret });
   }
 

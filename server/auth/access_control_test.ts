@@ -116,7 +116,7 @@ Deno.test("An open cluster rejects all logins with the same error, and counts no
   ];
   for (const attempt of attempts) {
     await assert.rejects(attempt, (error: Error) => {
-      assert.match(error.message, /no users and no password.*connect without a login/);
+      assert.match(error.message, /no users and no password.*connect without credentials/);
       return error instanceof UnauthenticatedError;
     });
   }
@@ -241,7 +241,7 @@ Deno.test("An ACL change applies immediately, even to a broker that is already i
   const access = world.open();
   await access.logIn("alice", bytes("sesame"));
   const broker = access.broker();
-  await assert.rejects(fetchLogs(broker), /alice may not read topic logs/);
+  await assert.rejects(fetchLogs(broker), /alice is not authorized to read topic logs/);
   world.grant("alice", READ);
   await fetchLogs(broker);
   world.apply({ kind: "alterAcls", user: "alice", add: [], remove: [READ] });

@@ -9,7 +9,7 @@
  * | `client` | address and port |
  * | `resource` | name of the topic, partition, user or node |
  * | `details` | the changed values |
- * | `result` | `success`, `failure`, or `unknown` if no other node confirmed the change |
+ * | `result` | `success`, `failure`, or `unknown` if the change may or may not have been applied |
  * | `reason` | the error message that the client received |
  *
  * @module
@@ -74,7 +74,10 @@ export class AuditLog {
     this.record("log in", { user, client, resource: user, result: "success" });
   }
 
-  /** Records a failed login. ⛔ Count it against `anonymous`. Otherwise each guessed name gets its own rate limit. */
+  /**
+   * Records a failed login. ⛔ Count the failure against `anonymous`. Otherwise an attacker would get a separate rate
+   * limit for each username that it tries.
+   */
   recordFailedLogin(name: string, { remote: client }: Pick<Connection, "remote">): void {
     const reason = "invalid username or password";
     this.recordDenied("log in", {
@@ -95,13 +98,13 @@ export class AuditLog {
     }
     const count = (this.#rejected.get(user) ?? 0) + 1;
     this.#rejected.set(user, count);
-    if (count <= REJECTED_MAX) this.record(action, { user, ...cut(fields) });
+    if (count <= REJECTED_MAX) this.record(action, { user, ...truncateStrings(fields) });
     if (count !== REJECTED_MAX) return;
     this.record("too many failed actions; suppressing the user's failures for a minute", { user });
   }
 }
 
-function cut(fields: LogFields): LogFields {
+function truncateStrings(fields: LogFields): LogFields {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => {
       const isLarge = typeof value === "string" && value.length > REJECTED_CHARS_MAX;

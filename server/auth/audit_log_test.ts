@@ -14,7 +14,7 @@ function audited(broker: Partial<Broker>) {
   const logger: Logger = {
     ...silentLogger,
     log: (_level, message, fields) =>
-      void lines.push([message, fields?.["what"], fields?.["details"], fields?.["result"]]),
+      void lines.push([message, fields?.["resource"], fields?.["details"], fields?.["result"]]),
   };
   const logs = { name: "logs", partitions: [{}], settings: {} };
   const known = {
@@ -38,8 +38,8 @@ Deno.test("auditedBroker() records a REGISTER only if it changes something", asy
     settings: { "replication.factor": "1" },
   });
   assert.deepEqual(lines, [
-    ["change topic", "logs", "partitions=3", "done"],
-    ["create topic", "other", "replication.factor=1", "done"],
+    ["alter topic", "logs", "partitions=3", "success"],
+    ["create topic", "other", "replication.factor=1", "success"],
   ]);
 });
 
@@ -48,7 +48,7 @@ Deno.test("auditedBroker() records auto-created topics", async () => {
   await broker.describeTopic("logs", { create: true });
   await broker.describeTopic("other");
   await broker.describeTopic("other", { create: true });
-  assert.deepEqual(lines, [["create topic", "other", undefined, "done"]]);
+  assert.deepEqual(lines, [["create topic", "other", undefined, "success"]]);
 });
 
 Deno.test("auditedBroker() records rejected changes and unknown outcomes, but no passwords", async () => {
@@ -66,8 +66,8 @@ Deno.test("auditedBroker() records rejected changes and unknown outcomes, but no
   await broker.users.put("bob", { password: "sesame" }, { mustBeNew: true });
   assert.deepEqual(lines, [
     ["delete topic", "logs", undefined, "unknown"],
-    ["grant", "bob", "read topic l*", "not done"],
-    ["add user", "bob", "password", "done"],
+    ["grant", "bob", "read topic l*", "failure"],
+    ["add user", "bob", "password", "success"],
   ]);
 });
 
@@ -80,9 +80,9 @@ Deno.test("auditedBroker() distinguishes granted from revoked ACLs within one re
   await broker.users.alterAcls("bob", { add: [], remove: [read] });
   await broker.users.alterAcls("bob", { add: [read], remove: [write] });
   assert.deepEqual(lines.map((line) => (line as string[]).join(" ")), [
-    "revoke bob read topic a done",
-    "grant bob read topic a done",
-    "revoke bob write topic a done",
+    "revoke bob read topic a success",
+    "grant bob read topic a success",
+    "revoke bob write topic a success",
   ]);
 });
 
@@ -94,7 +94,10 @@ Deno.test("auditedBroker() rate-limits the records of rejected changes", async (
   for (let i = 0; i < 3 * REJECTED_MAX; i++) await assert.rejects(broker.deleteTopic("logs"));
   await broker.deleteTopic("own");
   assert.equal(lines.length, REJECTED_MAX + 2);
-  assert.match(JSON.stringify(lines.slice(-2)), /are left out for a minute.*"own",null,"done"/);
+  assert.match(
+    JSON.stringify(lines.slice(-2)),
+    /suppressing the user's failures for a minute.*"own",null,"success"/,
+  );
 });
 
 Deno.test("auditedBroker() truncates long strings in rejected requests", async () => {
@@ -113,8 +116,8 @@ Deno.test("auditedBroker() records offset resets and group deletions, but no dry
   await broker.resetGroup("billing", { ...target, isDryRun: false });
   await broker.deleteGroup("billing");
   assert.deepEqual(lines, [
-    ["move group", "billing", "topic=logs offset=5 isDryRun=false", "done"],
-    ["delete group", "billing", undefined, "done"],
+    ["reset offsets", "billing", "topic=logs offset=5 isDryRun=false", "success"],
+    ["delete group", "billing", undefined, "success"],
   ]);
 });
 
@@ -123,7 +126,7 @@ Deno.test("AuditLog records one login per host and hour, and rate-limits failed 
   const clock = new SimClock();
   const log = new AuditLog({
     ...silentLogger,
-    log: (_level, message, fields) => void lines.push(`${message} ${fields?.["what"]}`),
+    log: (_level, message, fields) => void lines.push(`${message} ${fields?.["resource"]}`),
   }, clock);
   for (const remote of ["10.0.0.7:1", "10.0.0.7:2", "10.0.0.8:1"]) {
     log.recordLogin("bob", { remote });

@@ -70,7 +70,7 @@ export function authorizedBroker(broker: Broker, caller: Caller): Broker {
 
 type AnyCall = (...args: unknown[]) => unknown;
 
-/** Adds the caller as `owner` to each queue call. Partition leaders charge the queue's writes to the owner's quota. */
+/** Adds the caller as `owner` to each queue call. Partition leaders charge the queue's writes to that user's quota. */
 function chargedTo(owner: string, queues: QueueCalls): QueueCalls {
   // Unchecked cast: each call is forwarded with the same argument types.
   const calls = Object.entries(queues as unknown as Record<string, AnyCall>).map(([name, call]) => [

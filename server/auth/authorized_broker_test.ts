@@ -387,7 +387,10 @@ Deno.test("authorizedBroker().register() requires the alter ACL only if it chang
     { partitions: null, settings: { "segment.bytes": "10000000" } },
   ];
   for (const change of changes) {
-    await assert.rejects(broker.register("logs", change), /alice may not alter topic logs/);
+    await assert.rejects(
+      broker.register("logs", change),
+      /alice is not authorized to alter topic logs/,
+    );
   }
 });
 
@@ -430,7 +433,7 @@ Deno.test("authorizedBroker() matches a pattern only against topics that the cal
 
 Deno.test("authorizedBroker() also names the next ACL that a denied consumer will need", async () => {
   const broker = authorizedBroker(recording([]), callerWith([]));
-  const grant = /grant alice describe topic logs \(read includes it\)$/;
+  const grant = /grant alice describe topic logs \(read implies describe\)$/;
   await assert.rejects(broker.describeTopic("logs"), grant);
 });
 

@@ -42,12 +42,13 @@ export class Authorizer {
   constructor(readonly broker: Broker, readonly caller: Caller) {}
 
   may(operation: Operation, resource: Resource, name: string): boolean {
-    return !this.caller.mustLogIn && this.caller.may(operation, resource, known(resource, name));
+    return !this.caller.mustLogIn &&
+      this.caller.may(operation, resource, aclNameOf(resource, name));
   }
 
   /** @throws {ForbiddenError | UnauthenticatedError} */
   must(operation: Operation, resource: Resource, name: string): void {
-    this.mustBeServed();
+    this.requireLogin();
     if (this.may(operation, resource, name)) return;
     const { name: who } = this.caller;
     const what = resource === "cluster" ? "the cluster" : `${resource} ${nameOf(resource, name)}`;
@@ -64,14 +65,14 @@ export class Authorizer {
   }
 
   /** Returns the broker, for calls that require authentication but no ACL. @throws {UnauthenticatedError} */
-  mustBeServed(): Broker {
+  requireLogin(): Broker {
     if (this.caller.mustLogIn) throw new UnauthenticatedError("password required: log in first");
     return this.broker;
   }
 
   /** @throws {ForbiddenError | UnauthenticatedError} */
-  mustChangeUsers(): void {
-    this.mustBeServed();
+  requireSuperuser(): void {
+    this.requireLogin();
     if (this.caller.mayChangeUsers) return;
     this.must("alter", "cluster", "");
     throw new ForbiddenError(
@@ -93,10 +94,10 @@ export class Authorizer {
 }
 
 /** Maps the offsets topic to its Kafka name, which is the name that ACLs use. */
-function known(resource: Resource, name: string): string {
+function aclNameOf(resource: Resource, name: string): string {
   return resource === "topic" && name === INTERNAL_OFFSETS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
 }
 
 function nameOf(resource: Resource, name: string): string {
-  return resource === "topic" ? topicOfPartition(known(resource, name)) : name;
+  return resource === "topic" ? topicOfPartition(aclNameOf(resource, name)) : name;
 }

@@ -4,6 +4,8 @@
  * ⛔ An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the quota.
  * List a call as {@link FREE} if it stores nothing, or only the messages in its request.
  *
+ * docs/internals/quotas.md defines rule L3.
+ *
  * @module
  */
 
@@ -22,9 +24,15 @@ import { PARTITIONS_MAX } from "../common/mod.ts";
 import type { OffsetToCommit } from "../features/groups/mod.ts";
 import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
 
-/** Maximum throttle delay of a call, in milliseconds. Half of it suffices to repay the overdraft of other calls. */
+/**
+ * Maximum throttle delay of a call, in milliseconds. Earlier calls can exceed the quota by at most `OVERDRAFT_MS` worth
+ * of writes, so the quota recovers within half of this time.
+ */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
-/** Maximum throttle delay of a coordinator call. ⛔ Heartbeats queue behind it, and a session timeout can be 6 s. */
+/**
+ * Maximum throttle delay of a coordinator call, in milliseconds. ⛔ Keep it short: the member's heartbeats queue behind
+ * the delayed call, and its session timeout can be as low as 6 s.
+ */
 const COORDINATOR_WAIT_MS_MAX = 1000;
 /** Size of one new partition in a metadata command, in bytes. */
 const PARTITION_BYTES = 100;
@@ -67,8 +75,8 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 }
 
 /**
- * ⛔ L3: the continuation of a large commit is throttled but never rejected. Otherwise the client would retry the entire
- * commit and never succeed. Each chunk renews the member's session.
+ * ⛔ L3: a large offset commit is split into chunks. Chunks after the first are throttled but never rejected. Otherwise
+ * the client would retry the entire commit and never succeed. Each chunk renews the member's session.
  */
 function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {
   const cost = { ...COORDINATOR_START, expectedBytes: OFFSET_BYTES * offsets.length };
@@ -99,7 +107,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("groupReports", "describeGroup", "reassignments"),
-  // The shared cursor writes at most one small record per message, and never moves backward.
+  // The text protocol's GET persists its read position: at most one small record per message, and never twice.
   consume: FREE,
   // Kafka's Metadata request auto-creates topics with this call, and heartbeats may queue behind it.
   describeTopic: ([name, options], broker) =>
@@ -169,7 +177,8 @@ export const QUEUE_COSTS: Costs<QueueCalls> = {
   ...free("list", "reports", "unfinished", "deadLetters"),
   take: START,
   acknowledge: FINISH,
-  // ⛔ L3: these are never retried, so a rejection would waste a delivery attempt. Each undoes a throttled `take`.
+  // ⛔ L3: these calls are never retried, so a rejection would waste a delivery attempt. They need no throttling,
+  // because each one reverts a `take` that was already throttled.
   ...free("giveBack", "releaseAll"),
 };
 

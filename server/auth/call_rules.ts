@@ -90,10 +90,10 @@ const group = (operation: Operation) => (check: Authorizer, [name]: [string, ...
 const cluster = (operation: Operation) => (check: Authorizer) =>
   check.must(operation, "cluster", "");
 /** Requires authentication, if it is enabled, but no ACL. */
-const served = (check: Authorizer) => check.mustBeServed();
-const superuser = (check: Authorizer) => check.mustChangeUsers();
+const served = (check: Authorizer) => check.requireLogin();
+const superuser = (check: Authorizer) => check.requireSuperuser();
 
-/** Sets the caller as `owner` in argument `index`, so that created resources count toward the caller's fair share. */
+/** Sets the caller as `owner` in argument `index`, so that created resources count toward its per-user limits. */
 function owned(index: number) {
   return <Args extends unknown[]>({ caller: { name: owner } }: Authorizer, args: Args): Args => {
     const all = [...args];
@@ -111,7 +111,7 @@ export const BROKER_RULES: Rules<Broker> = {
   put: {
     needs(check, [partition]) {
       check.must("write", "topic", partition);
-      return mustExist(check, partition) ?? undefined;
+      return requireTopicOrCreateAcl(check, partition) ?? undefined;
     },
     passes: owned(2),
   },
@@ -125,7 +125,7 @@ export const BROKER_RULES: Rules<Broker> = {
     needs(check, [{ batches, group }]) {
       for (const { partition } of batches) check.must("write", "topic", partition);
       if (group !== null) {
-        mustRead(
+        requireReadAcls(
           check,
           group.name,
           group.positions.map((each) => each.partition),
@@ -161,7 +161,7 @@ export const BROKER_RULES: Rules<Broker> = {
   offsetAt: { needs: topic("describe") },
   checkLeaderEpoch: { needs: topic("describe") },
   epochEnd: { needs: topic("describe") },
-  newProducerId: { by: (check) => () => check.mustBeServed().newProducerId() },
+  newProducerId: { by: (check) => () => check.requireLogin().newProducerId() },
 
   register: {
     async needs(check, [name, spec]) {
@@ -171,7 +171,7 @@ export const BROKER_RULES: Rules<Broker> = {
       if (known === null) check.must("create", "topic", name);
       else if (spec !== undefined && isChange(known, spec)) check.must("alter", "topic", name);
     },
-    // ⛔ Authorize again at each change, because another client may create or delete the topic after the check above.
+    // ⛔ Authorize again when the change is applied. Another client may create or delete the topic after `needs`.
     passes: (check, [name, spec]) => [name, spec, {
       owner: check.caller.name,
       authorize: (operation) => check.must(operation, "topic", name),
@@ -271,7 +271,7 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   settingValues: { by: ({ broker }) => (topic) => broker.settingValues(topic) },
 
-  describeCluster: { by: (check) => (listener) => check.mustBeServed().describeCluster(listener) },
+  describeCluster: { by: (check) => (listener) => check.requireLogin().describeCluster(listener) },
   notReadyReason: { by: ({ broker }) => () => broker.notReadyReason() },
   nodes: { needs: cluster("describe") },
   metrics: { needs: cluster("describe"), shows: visibleMetrics },
@@ -305,7 +305,7 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   describeGroup: { needs: group("describe") },
   resetGroup: {
-    needs: (check, [group, { topic }]) => mustRead(check, group, [topic]),
+    needs: (check, [group, { topic }]) => requireReadAcls(check, group, [topic]),
     passes: owned(2),
     audit: ([group, target]) =>
       target.isDryRun ? [] : audited("reset offsets", group, textOf(target)),
@@ -355,7 +355,7 @@ export const PARTITION_RULES: Rules<PartitionChooser> = {
   forKey: {
     needs(check, [name]) {
       check.must("write", "topic", name);
-      return mustExist(check, name) ?? undefined;
+      return requireTopicOrCreateAcl(check, name) ?? undefined;
     },
     passes: owned(1),
   },
@@ -427,10 +427,10 @@ export const GROUP_RULES: Rules<Groups> = {
 
 /** Rules of `broker.transactions`. */
 export const TRANSACTION_RULES: Rules<Transactions> = {
-  init: { needs: (check, [id]) => mustProduceAs(check, id), passes: owned(1) },
+  init: { needs: (check, [id]) => requireTransactionalId(check, id), passes: owned(1) },
   addPartitions: {
     by: (check) => async (producer, partitions) => {
-      mustProduceAs(check, producer.transactionalId);
+      requireTransactionalId(check, producer.transactionalId);
       const rejections = partitions.map((name) => check.rejectionOf("write", "topic", name));
       if (rejections.some((rejection) => rejection !== null)) return rejections;
       return await check.broker.transactions.addPartitions(producer, partitions);
@@ -438,7 +438,7 @@ export const TRANSACTION_RULES: Rules<Transactions> = {
   },
   addOffsets: {
     by: (check) => async (producer, request) => {
-      mustProduceAs(check, producer.transactionalId);
+      requireTransactionalId(check, producer.transactionalId);
       check.must("read", "group", request.groupId);
       const { broker: { transactions }, caller: { name: owner } } = check;
       return await forAuthorized(
@@ -448,7 +448,7 @@ export const TRANSACTION_RULES: Rules<Transactions> = {
       );
     },
   },
-  end: { needs: (check, [{ transactionalId }]) => mustProduceAs(check, transactionalId) },
+  end: { needs: (check, [{ transactionalId }]) => requireTransactionalId(check, transactionalId) },
   list: { needs: served, shows: visibleTransactions },
 };
 
@@ -476,8 +476,11 @@ export const TRANSACTION_QUERY_RULES: Rules<TransactionQueries> = {
   producers: { needs: topic("read") },
 };
 
-/** ⛔ Reserved ids belong to the broker. A producer with one would fence another client and erase its outcome. */
-function mustProduceAs(check: Authorizer, transactionalId: string): void {
+/**
+ * Requires `write` on the transactional id. ⛔ Reject the ids that the broker reserves for HTTP transactions. A producer
+ * with such an id would fence another client's transaction and erase its stored result.
+ */
+function requireTransactionalId(check: Authorizer, transactionalId: string): void {
   check.must("write", "transaction", transactionalId);
   if (!isReservedId(transactionalId)) return;
   throw new ForbiddenError(
@@ -487,7 +490,7 @@ function mustProduceAs(check: Authorizer, transactionalId: string): void {
 }
 
 const worker = (check: Authorizer, [{ queue, topic }]: [QueueName, ...unknown[]]) =>
-  mustRead(check, queue, [topic]);
+  requireReadAcls(check, queue, [topic]);
 const auditedQueue = (action: string, { queue, topic }: QueueName, details = "") =>
   audited(action, queue, `topic=${topic} ${details}`.trim());
 
@@ -495,13 +498,13 @@ const auditedQueue = (action: string, { queue, topic }: QueueName, details = "")
 export const QUEUE_RULES: Rules<QueueCalls> = {
   take: {
     by: (check) => async (request) => {
-      const mustBeAllowed = () =>
-        mustRead(check, request.queue, request.topics.map(({ topic }) => topic));
-      mustBeAllowed();
+      const requireAcls = () =>
+        requireReadAcls(check, request.queue, request.topics.map(({ topic }) => topic));
+      requireAcls();
       const { queues } = check.broker, owned = { ...request, owner: check.caller.name };
       const acquired = await queues.take(owned);
       try {
-        mustBeAllowed(); // ACLs may have changed during the long poll
+        requireAcls(); // ACLs may have changed during the long poll
       } catch (error) {
         await queues.giveBack(owned, acquired);
         throw error;
@@ -511,10 +514,10 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   giveBack: {
     needs: (check, [{ queue }, acquired]) =>
-      mustRead(check, queue, acquired.map(({ topic }) => topic)),
+      requireReadAcls(check, queue, acquired.map(({ topic }) => topic)),
     passes: (check, [taker, acquired]) => [{ ...taker, owner: check.caller.name }, acquired],
   },
-  newLeaseHolder: { by: (check) => () => check.mustBeServed().queues.newLeaseHolder() },
+  newLeaseHolder: { by: (check) => () => check.requireLogin().queues.newLeaseHolder() },
   workerOf: {
     by: (check) => (queue) => {
       check.must("read", "group", queue);
@@ -531,7 +534,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   redriveMessages: {
     needs: worker,
-    // ⛔ Otherwise a caller that can write a dead letter could use a redrive to write to the source topic.
+    // ⛔ Check `write` on the source topic. Otherwise a caller could forge a dead letter and redrive it into that topic.
     passes: (check, [name]) => [name, { mayAppend: check.may("write", "topic", name.topic) }],
     audit: ([name]) => auditedQueue("redrive dead letters", name),
   },
@@ -575,12 +578,12 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       return check.broker.queues.settings(name, options);
     },
   },
-  // Returns `null` for an unauthorized caller, whom `take` denies.
+  // Returns `null` for an unauthorized caller. Its subsequent `take` call fails with the authorization error.
   rejectionOf: {
     by: (check) => (name, options) => {
-      const { queues } = check.mustBeServed();
-      const sees = check.canDescribeGroup(name.queue) && check.canDescribeTopic(name.topic);
-      return sees ? queues.rejectionOf(name, options) : null;
+      const { queues } = check.requireLogin();
+      const isVisible = check.canDescribeGroup(name.queue) && check.canDescribeTopic(name.topic);
+      return isVisible ? queues.rejectionOf(name, options) : null;
     },
   },
   configured: {
@@ -589,7 +592,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   explicitSettings: { needs: group("describe") },
   configure: {
-    // ⛔ These settings control where the topics' messages are copied and when they are dropped.
+    // ⛔ Require topic ACLs too, because queue settings control where messages are copied and when they are dropped.
     async needs(check, [name, changes]) {
       check.must("alter", "group", name);
       const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
@@ -618,7 +621,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   reports: {
     needs(check, [names]) {
-      check.mustBeServed();
+      check.requireLogin();
       for (const { queue, topic } of names) {
         check.must("describe", "group", queue);
         check.must("describe", "topic", topic);
@@ -654,7 +657,7 @@ export const USER_RULES: Rules<Users> = {
  * Rejects if the topic doesn't exist and the caller lacks `create`. Returns `null` if no lookup is needed.
  * ⛔ Otherwise a text client's `PUT` could auto-create a topic without authorization.
  */
-function mustExist(check: Authorizer, name: string): Promise<void> | null {
+function requireTopicOrCreateAcl(check: Authorizer, name: string): Promise<void> | null {
   const { broker } = check;
   if (check.may("create", "topic", name) || broker.partitions.isKnown(name)) return null;
   return broker.describeTopic(topicOfPartition(name)).then((found) => {
@@ -668,7 +671,9 @@ function openAppends(check: Authorizer): Broker["openAppends"] {
     const tag = writerTagOf(check.caller.name);
     const rejectionOf = (partition: string, write?: TransactionalWrite) =>
       check.rejectionOf("write", "topic", partition) ??
-        (write === undefined ? null : errorOf(() => mustProduceAs(check, write.transactionalId)));
+        (write === undefined
+          ? null
+          : errorOf(() => requireTransactionalId(check, write.transactionalId)));
     return {
       append(partition, batch, write) {
         const denial = rejectionOf(partition, write);
@@ -687,7 +692,7 @@ function openAppends(check: Authorizer): Broker["openAppends"] {
   };
 }
 
-function mustRead(check: Authorizer, group: string, topics: readonly string[]): void {
+function requireReadAcls(check: Authorizer, group: string, topics: readonly string[]): void {
   check.must("read", "group", group);
   for (const topic of topics) check.must("read", "topic", topic);
 }

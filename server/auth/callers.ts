@@ -1,5 +1,5 @@
 /**
- * The principals that call the broker: users, the anonymous caller, and the cluster's owners.
+ * The principals that call the broker: users, the anonymous caller, and holders of the cluster password or owner token.
  *
  * @module
  */
@@ -135,7 +135,7 @@ export interface AnonymousCallerParts {
   /** Whether authentication is disabled because the cluster has no users and no password. */
   readonly isOpen: () => boolean;
   /** Whether this node cannot determine {@link isOpen} yet. */
-  readonly isUnsure: () => boolean;
+  readonly isOpenUnknown: () => boolean;
 }
 
 /** The caller for all unauthenticated clients. */
@@ -143,7 +143,7 @@ export class AnonymousCaller extends BrokerCaller {
   readonly name = ANONYMOUS;
   readonly #parts: AnonymousCallerParts;
   /** A broker that fails every call with a retriable error. */
-  readonly #away: Broker = new OwnerCaller(ANONYMOUS).view(
+  readonly #unavailableBroker: Broker = new OwnerCaller(ANONYMOUS).view(
     unavailableBroker(
       "user metadata is not loaded yet: retry on another node",
     ),
@@ -155,20 +155,22 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   /**
-   * ⛔ False until the node can determine whether the cluster is open. Clients treat an authentication error as fatal,
-   * and Kafka producers would drop their messages because of a transient state.
+   * ⛔ False until the node can determine whether authentication is enabled. Clients treat an authentication error as
+   * fatal, so Kafka producers would drop their messages because of a transient state.
    */
   get mustLogIn(): boolean {
-    const { areUsersKnown, isOpen, isUnsure } = this.#parts;
-    return !isOpen() && !isUnsure() && (!areUsersKnown() || this.granted.areNone);
+    const { areUsersKnown, isOpen, isOpenUnknown } = this.#parts;
+    return !isOpen() && !isOpenUnknown() && (!areUsersKnown() || this.granted.hasNoAcls);
   }
 
   /** ⛔ Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
   override view(broker: Broker): Broker {
-    return this.#parts.isOpen() || this.#parts.areUsersKnown() ? super.view(broker) : this.#away;
+    return this.#parts.isOpen() || this.#parts.areUsersKnown()
+      ? super.view(broker)
+      : this.#unavailableBroker;
   }
 
-  /** ⛔ False in an open cluster. Otherwise the first client to connect could take over the cluster. */
+  /** ⛔ False while authentication is disabled. Otherwise the first client to connect could make itself superuser. */
   get mayChangeUsers(): boolean {
     return !this.#parts.isOpen() && this.may("alter", "cluster", "");
   }

@@ -122,11 +122,11 @@ export class ClientAccess {
    */
   async logInWith(secret: Uint8Array): Promise<void> {
     const { auditLog, client, control } = this.#parts;
-    const owner = this.#ifAllowed(control.ownerWith(secret));
+    const owner = this.#unlessRemoteOwner(control.ownerWith(secret));
     // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins by other programs on
     // the same host would delay the operator.
     if (owner?.name === LOCAL_OWNER) {
-      this.#become(owner);
+      this.#setCaller(owner);
       return auditLog?.recordLogin(owner.name, client);
     }
     const space = owner === null ? Math.max(0, secret.indexOf(SPACE)) : 0;
@@ -152,8 +152,8 @@ export class ClientAccess {
    * @throws {UnavailableError} as {@link logIn} does.
    */
   async resume(token: string, nowMs: number): Promise<void> {
-    const caller = this.#ifAllowed(await this.#parts.control.callerWithToken(token, nowMs));
-    if (caller !== null) this.#become(caller);
+    const caller = this.#unlessRemoteOwner(await this.#parts.control.callerWithToken(token, nowMs));
+    if (caller !== null) this.#setCaller(caller);
   }
 
   /** Starts a SCRAM exchange. */
@@ -187,12 +187,12 @@ export class ClientAccess {
 
   async #callerWith(name: string, password: Uint8Array): Promise<BrokerCaller | null> {
     const { client, control } = this.#parts;
-    if (name === "") return this.#ifAllowed(control.ownerWith(password));
+    if (name === "") return this.#unlessRemoteOwner(control.ownerWith(password));
     return await control.userWith(name, password, client);
   }
 
   /** ⛔ Accept the owner token only from the node's host, because every copy of the data directory contains it. */
-  #ifAllowed(caller: BrokerCaller | null): BrokerCaller | null {
+  #unlessRemoteOwner(caller: BrokerCaller | null): BrokerCaller | null {
     return caller?.name === LOCAL_OWNER && !this.#parts.isLocal ? null : caller;
   }
 
@@ -215,12 +215,12 @@ export class ClientAccess {
       throw new UnauthenticatedError("invalid username or password");
     }
     loginThrottle.recordLoginSuccess(client, name);
-    this.#become(caller);
+    this.#setCaller(caller);
     auditLog?.recordLogin(caller.name, client);
   }
 
   /** Switches the principal. If `onLogIn` throws, restores the previous principal and rethrows. */
-  #become(caller: BrokerCaller): void {
+  #setCaller(caller: BrokerCaller): void {
     const before = this.#caller;
     this.#caller = caller;
     try {

@@ -18,12 +18,12 @@ import { isPasswordOf, keyedHash } from "./scram.ts";
 const CONCURRENCY = 2;
 /**
  * Maximum number of queued checks per host, about one or two seconds of work. Above it, a random check is rejected.
- * ⛔ Without the limit, a host could keep the CPU busy for hours after it disconnects. If the newest check were rejected
- * instead, an attacker could lock out all users behind the same address.
+ * ⛔ Without the limit, a host could keep the CPU busy for hours after it disconnects. Rejecting the newest check
+ * instead of a random one would let an attacker lock out all users behind the same address.
  */
 export const WAITING_MAX = 200;
 /** Maximum number of cached correct passwords. */
-const REMEMBERED_MAX = 10_000;
+const CACHE_ENTRIES_MAX = 10_000;
 
 const KEY_BYTES = 32;
 
@@ -46,7 +46,7 @@ export class PasswordChecks {
   readonly #key: Uint8Array;
   readonly #isPasswordOf: typeof isPasswordOf;
   /** LRU cache of correct passwords, each hashed together with its stored key. */
-  readonly #verified = new BoundedMap<string, true>(REMEMBERED_MAX);
+  readonly #verified = new BoundedMap<string, true>(CACHE_ENTRIES_MAX);
   readonly #running: Map<string, Promise<boolean>> = new Map();
   /** Queued checks, by host. */
   readonly #waiting: Map<string, Waiter[]> = new Map();

@@ -201,7 +201,9 @@ function parseFirst(message: string) {
   if (actFor && decodeName(actFor) !== user) {
     throw new ScramError("the authorization id must match the username");
   }
-  if (clientNonce!.length > NONCE_LENGTH_MAX) throw new ScramError("the nonce is too long");
+  if (clientNonce!.length > NONCE_LENGTH_MAX) {
+    throw new ScramError(`SCRAM client nonce exceeds ${NONCE_LENGTH_MAX} characters`);
+  }
   return { header: header!, bare: bare!, user, clientNonce: clientNonce! };
 }
 

@@ -56,7 +56,7 @@ for (const mechanism of SCRAM_MECHANISMS) {
     const client = new ScramClient(mechanism, { user, password: "pass word" });
     const server = serverWith(credential);
     const final = client.final(server.next(client.first()));
-    assert.throws(() => server.next(final), /wrong password/);
+    assert.throws(() => server.next(final), /invalid password/);
     assert.equal(server.exchange.isDone, false);
   });
 }

@@ -44,8 +44,8 @@ export class SessionTokens {
     const payload = `${Math.floor(endMs / 1000)}.${encodedName}`;
     for (const credential of await this.#parts.credentialsOf(name)) {
       const clientKey = await clientKeyOf(credential, password);
-      const proof = proofOf(credential, clientKey, this.#signed(payload));
-      if (!isProof(credential, proof, this.#signed(payload))) continue;
+      const proof = proofOf(credential, clientKey, this.#messageToSign(payload));
+      if (!isProof(credential, proof, this.#messageToSign(payload))) continue;
       return `${payload}.${proof.toBase64(BASE64_URL)}`;
     }
     throw new UnauthenticatedError("the password has changed: log in again");
@@ -57,13 +57,13 @@ export class SessionTokens {
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));
     const proof = bytesOf(encodedProof);
-    const signed = this.#signed(`${end}.${encodedName}`);
+    const signed = this.#messageToSign(`${end}.${encodedName}`);
     const credentials = await this.#parts.credentialsOf(name);
     return credentials.some((credential) => isProof(credential, proof, signed)) ? name : null;
   }
 
   /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */
-  #signed(payload: string): string {
+  #messageToSign(payload: string): string {
     return `session ${payload} ${this.#parts.secret().toBase64()}`;
   }
 }

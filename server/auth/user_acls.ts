@@ -9,9 +9,9 @@ import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { OPERATIONS, topicOfPartition } from "../metadata/mod.ts";
 
 /** Maximum number of cached results per resource type. */
-const REMEMBERED_MAX = 10_000;
+const CACHE_ENTRIES_MAX = 10_000;
 /** Maximum length of a cached name. No topic name is longer, and a Kafka client could fill memory with longer ones. */
-const REMEMBERED_CHARS_MAX = 300;
+const CACHED_NAME_CHARS_MAX = 300;
 /** Operations that imply `describe`, as in Kafka. */
 const INCLUDE_DESCRIBE: readonly Operation[] = ["read", "write", "delete", "alter"];
 const EVERYTHING = 2 ** OPERATIONS.length - 1;
@@ -42,7 +42,7 @@ export class UserAcls {
   }
 
   /** Whether the user has no ACLs. */
-  get areNone(): boolean {
+  get hasNoAcls(): boolean {
     return this.#cluster === 0 && this.#topics.isEmpty && this.#groups.isEmpty &&
       this.#transactions.isEmpty;
   }
@@ -68,7 +68,7 @@ class NamePatterns {
   readonly #prefixes: Map<string, Mask> = new Map();
   /** The distinct prefix lengths. A check costs one lookup per length, regardless of the number of ACLs. */
   readonly #lengths: readonly number[];
-  readonly #remembered: Map<string, Mask> = new Map();
+  readonly #cache: Map<string, Mask> = new Map();
   readonly #nameOf: (requested: string) => string;
 
   /** @param nameOf Maps a requested name to the name that ACLs use. */
@@ -87,12 +87,12 @@ class NamePatterns {
   }
 
   maskOf(name: string): Mask {
-    const known = this.#remembered.get(name);
+    const known = this.#cache.get(name);
     if (known !== undefined) return known;
     const mask = this.#compute(this.#nameOf(name));
-    if (name.length > REMEMBERED_CHARS_MAX) return mask;
-    if (this.#remembered.size >= REMEMBERED_MAX) this.#remembered.clear();
-    this.#remembered.set(name, mask);
+    if (name.length > CACHED_NAME_CHARS_MAX) return mask;
+    if (this.#cache.size >= CACHE_ENTRIES_MAX) this.#cache.clear();
+    this.#cache.set(name, mask);
     return mask;
   }
 

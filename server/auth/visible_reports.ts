@@ -25,40 +25,52 @@ export function visibleGroups(
 
 /** Omits the transactional ids, partitions and groups that the caller cannot describe. */
 export function visibleTransactions(
-  check: Authorizer,
+  authorizer: Authorizer,
   reports: readonly TransactionReport[],
 ): TransactionReport[] {
   return reports.filter(({ transactionalId }) =>
-    check.may("describe", "transaction", transactionalId)
+    authorizer.may("describe", "transaction", transactionalId)
   )
     .map((report) => ({
       ...report,
-      partitions: report.partitions.filter(check.canDescribeTopic),
-      groups: report.groups.filter(check.canDescribeGroup),
+      partitions: report.partitions.filter(authorizer.canDescribeTopic),
+      groups: report.groups.filter(authorizer.canDescribeGroup),
     }));
 }
 
 /** Omits the samples whose labels name a topic, group or queue that the caller cannot describe. */
-export function visibleMetrics(check: Authorizer, tables: readonly MetricTable[]): MetricTable[] {
-  return tables.map((table) => ({ ...table, rows: table.rows.filter((row) => sees(check, row)) }));
+export function visibleMetrics(
+  authorizer: Authorizer,
+  tables: readonly MetricTable[],
+): MetricTable[] {
+  return tables.map((table) => ({
+    ...table,
+    rows: table.rows.filter((row) => canDescribe(authorizer, row)),
+  }));
 }
 
 /** Omits the names of topics, groups and queues that the caller cannot describe. */
-export function visibleStatus(check: Authorizer, status: NodeStatus): NodeStatus {
+export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeStatus {
   const { compaction: { keyless, waiting }, jobs, limits, openTransactions, queues } = status;
-  const seesPartition = ({ partition }: { partition: string }) => check.canDescribeTopic(partition);
+  const canDescribePartition = ({ partition }: { partition: string }) =>
+    authorizer.canDescribeTopic(partition);
   return {
     ...status,
-    // A background job's error can name any topic or group. Only a wildcard ACL matches "*".
-    jobs: sees(check, { topic: "*", group: "*" }) ? jobs : jobs.map(withoutErrors),
-    limits: limits.map((limit) => sees(check, limit.by ?? {}) ? limit : { ...limit, by: {} }),
-    compaction: { waiting: waiting.filter(seesPartition), keyless: keyless.filter(seesPartition) },
-    openTransactions: openTransactions.filter(seesPartition),
-    queues: queues.filter((row) => sees(check, row)),
+    // A background job's error can name any topic or group, so only callers with wildcard ACLs on both receive it.
+    jobs: canDescribe(authorizer, { topic: "*", group: "*" }) ? jobs : jobs.map(withoutErrors),
+    limits: limits.map((limit) =>
+      canDescribe(authorizer, limit.by ?? {}) ? limit : { ...limit, by: {} }
+    ),
+    compaction: {
+      waiting: waiting.filter(canDescribePartition),
+      keyless: keyless.filter(canDescribePartition),
+    },
+    openTransactions: openTransactions.filter(canDescribePartition),
+    queues: queues.filter((row) => canDescribe(authorizer, row)),
   };
 }
 
-function sees(
+function canDescribe(
   { canDescribeGroup, canDescribeTopic }: Authorizer,
   { group, queue, topic }: ResourceLabels,
 ): boolean {
@@ -76,12 +88,15 @@ function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
   };
 }
 
-/** Omits the ids, partitions and groups that the caller cannot describe. A hanging transaction has only partitions. */
+/**
+ * Omits the transactional ids, partitions and groups that the caller cannot describe. A hanging transaction has no
+ * transactional id, so it is filtered by partition.
+ */
 export function visibleOpenTransactions(
-  check: Authorizer,
+  authorizer: Authorizer,
   report: TransactionsReport,
 ): TransactionsReport {
-  const { canDescribeGroup, canDescribeTopic } = check;
+  const { canDescribeGroup, canDescribeTopic } = authorizer;
   return report.map((row) => ({
     ...row,
     partitions: row.partitions.filter(canDescribeTopic),
@@ -89,6 +104,6 @@ export function visibleOpenTransactions(
     waiting: row.waiting.filter(({ partition }) => canDescribeTopic(partition))
       .map((each) => ({ ...each, groups: each.groups && each.groups.filter(canDescribeGroup) })),
   })).filter(({ id, partitions }) =>
-    id === null ? partitions.length > 0 : check.may("describe", "transaction", id)
+    id === null ? partitions.length > 0 : authorizer.may("describe", "transaction", id)
   );
 }

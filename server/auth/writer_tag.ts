@@ -1,5 +1,6 @@
 /**
- * A four-byte user tag, used to compute each user's fair share of a partition's producer state (`setWriterTag()`).
+ * A four-byte hash of the username, stored in each produced batch (`setWriterTag()`). Partition leaders use it to limit
+ * how much of a partition's producer state one user can occupy.
  *
  * @module
  */
@@ -10,7 +11,7 @@ import { ANONYMOUS } from "../metadata/mod.ts";
 
 const ENCODER = new TextEncoder();
 
-/** Returns the user's tag. Users whose tags collide count against the same fair share. */
+/** Returns the user's tag. Users whose tags collide count against the same limit. */
 export function writerTagOf(user: string): number {
   if (user === ANONYMOUS) return 0;
   const name = ENCODER.encode(user);

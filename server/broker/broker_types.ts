@@ -80,7 +80,7 @@ export interface SelectedTopics {
 
 /** Option of calls that may create a topic, a group or a committed offset. `authorizedBroker()` sets it. */
 export interface Owned {
-  /** The user whose fair share is charged. Default: no user. */
+  /** The user that owns the new resource. It counts toward this user's quota. Default: no user. */
   readonly owner?: string;
 }
 
@@ -111,8 +111,8 @@ export interface OrderedAppends {
     write?: TransactionalWrite,
   ): void;
   /**
-   * Rejects the batches that follow one that failed with a retriable error. Call the returned function when the error
-   * response is sent to the client.
+   * Rejects further batches for the partition after one has failed with a retriable error, which preserves their order.
+   * Call the returned function when that error is sent to the client.
    */
   postpone(partition: string): () => void;
   /** Returns the partition's log start offset from local metadata. */

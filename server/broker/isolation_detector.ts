@@ -25,12 +25,12 @@ export class IsolationDetector {
     this.#parts = parts;
   }
 
-  /** Whether the unreachable voters may form a majority. If half are reachable, no other node is better connected. */
+  /** Whether this node reaches fewer than half of the voters, so that the other voters may form a majority. */
   get isNetworkIsolated(): boolean {
     const { isLive, raft } = this.#parts;
     const { voters } = raft.status.config;
-    const heard = voters.filter(isLive).length;
-    return heard === 0 || 2 * heard < voters.length;
+    const reachable = voters.filter(isLive).length;
+    return reachable === 0 || 2 * reachable < voters.length;
   }
 
   /**
@@ -38,7 +38,7 @@ export class IsolationDetector {
    * that node refreshes its metadata, and any live node accepts its requests. The choice varies because some clients,
    * such as KafkaJS, never move away from an unresponsive node.
    *
-   * The choice includes this node: if the others are down, clients can still read its local data.
+   * This node is also a candidate: if the others are down, clients can still read its local data.
    */
   get assumedLeader(): number | null {
     return this.#anyNode(() => true);

@@ -10,7 +10,7 @@
 export * from "./broker.ts";
 export * from "./broker_types.ts";
 export * from "./cluster_broker.ts";
-export { isNameForAll, KAFKA_OFFSETS_TOPIC } from "./topic_admin.ts";
+export { isValidInAllProtocols, KAFKA_OFFSETS_TOPIC } from "./topic_admin.ts";
 export type { ReassignmentTarget, TopicReplication } from "./reassignments.ts";
 export * from "./topic_imports.ts";
 export type { PartitionChooser } from "./partition_chooser.ts";

@@ -41,7 +41,7 @@ export class NodeAdmin {
       }
       await metadata.propose({ kind, id });
     } catch (error) {
-      if (error instanceof UnavailableError) this.#mustReachMajority(id);
+      if (error instanceof UnavailableError) this.#requireMajority(id);
       throw error;
     }
   }
@@ -53,7 +53,7 @@ export class NodeAdmin {
   }
 
   /** @throws {UnavailableError} with recovery advice if no majority of voters is reachable. */
-  #mustReachMajority(removed: number): void {
+  #requireMajority(removed: number): void {
     const { isLive, raft } = this.#parts;
     const { voters } = raft.status.config;
     const missing = voters.filter((id) => !isLive(id));

@@ -75,7 +75,7 @@ export class NodeSettings {
     this.#metadata = metadata;
   }
 
-  /** Returns the effective value. For another node, the local static value substitutes for that node's. */
+  /** Returns a node's effective value. Static values of other nodes are unknown, so the local one is used instead. */
   get<Key extends keyof NodeSettingValues>(
     key: Key,
     node = this.#config.nodeId,
@@ -120,7 +120,7 @@ export class NodeSettings {
     };
   }
 
-  /** Describes a node, or {@link ALL_NODES}. Static values are the local ones: Kafka clients query each node directly. */
+  /** Describes a node's settings. It reports local static values, because Kafka clients query each node directly. */
   async describe(node: number): Promise<DescribedSetting[]> {
     const own = node === ALL_NODES ? {} : await this.#dynamicValues(node);
     const cluster = await this.#dynamicValues(ALL_NODES);

@@ -87,12 +87,12 @@ export class Reassignments {
     const topic = this.#find(name);
     if (topic === undefined) throw new UnknownTopicError(name);
     const target = { assignments, replicationFactor };
-    if (assignments !== null) this.#mustBeAssignable(topic, { assignments, replicationFactor });
-    if (isInternal(topic.name)) mustRaiseOffsetsFactor(topic, target);
-    const isOtherFactor = replicationFactor !== topic.replicationFactor;
-    if (isOtherFactor) this.#mustBePossible(topic, replicationFactor);
+    if (assignments !== null) this.#validateAssignments(topic, { assignments, replicationFactor });
+    if (isInternal(topic.name)) validateOffsetsTopicChange(topic, target);
+    const isFactorChanged = replicationFactor !== topic.replicationFactor;
+    if (isFactorChanged) this.#validateReplicationFactor(topic, replicationFactor);
     const changed = changedAssignments(topic, target);
-    if (!isOtherFactor && changed.length === 0) return;
+    if (!isFactorChanged && changed.length === 0) return;
     await metadata.propose({
       kind: "reassignTopic",
       topic: topic.name,
@@ -132,7 +132,10 @@ export class Reassignments {
     return topics.get(name === KAFKA_OFFSETS_TOPIC ? INTERNAL_OFFSETS_TOPIC : name);
   }
 
-  #mustBePossible({ name, replicationFactor: present, settings }: TopicInfo, factor: number): void {
+  #validateReplicationFactor(
+    { name, replicationFactor: present, settings }: TopicInfo,
+    factor: number,
+  ): void {
     const possible = this.#parts.metadata.state.replicasFor(REPLICATION_FACTOR_MAX);
     if (factor < 1 || factor > Math.max(possible, present)) {
       throw new InvalidReplicationFactorError(
@@ -147,7 +150,7 @@ export class Reassignments {
     );
   }
 
-  #mustBeAssignable(
+  #validateAssignments(
     { name, partitions, replicationFactor: present }: TopicInfo,
     { assignments, replicationFactor }: ReassignmentTarget & { assignments: object },
   ): void {
@@ -155,30 +158,35 @@ export class Reassignments {
     const seen = new Set<number>();
     for (const { index, nodes } of assignments) {
       if (partitions[index] === undefined) throw new UnknownTopicError(`${name}/${index}`);
-      if (seen.has(index)) throw new InvalidAssignmentError(`partition ${index} is listed twice`);
+      if (seen.has(index)) {
+        throw new InvalidAssignmentError(`partition ${name}/${index} is listed twice`);
+      }
       seen.add(index);
       if (nodes.length !== replicationFactor || new Set(nodes).size !== nodes.length) {
         throw new InvalidAssignmentError(
-          `partition ${index} needs ${replicationFactor} distinct nodes: ` +
+          `the assignment of ${name}/${index} must list ${replicationFactor} distinct nodes: ` +
             "all partitions of a topic have the same replication factor",
         );
       }
       const missing = nodes.find((id) => !members.has(id) || draining.has(id));
       if (missing === undefined) continue;
       throw new InvalidAssignmentError(
-        `node ${missing} is unknown or is being removed: list the nodes with walrus cli nodes`,
+        `cannot assign ${name}/${index} to node ${missing}: ` +
+          (members.has(missing) ? "the node is being removed" : "the node does not exist"),
       );
     }
-    if (replicationFactor === 0) throw new InvalidAssignmentError("the replica list is empty");
+    if (replicationFactor === 0) {
+      throw new InvalidAssignmentError(`the replica list for topic ${name} is empty`);
+    }
     if (replicationFactor === present || seen.size === partitions.length) return;
     throw new InvalidAssignmentError(
-      `the replication factor applies to the whole topic: to change it from ${present} to ` +
+      `the replication factor applies to all partitions of ${name}: to change it from ${present} to ` +
         `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
         "or use walrus cli topics replication",
     );
   }
 
-  /** Returns `null` if the partition is at its target. A substitute for a node that is down counts as the target. */
+  /** Returns `null` if the partition is at its target. A replica that stands in for a down node counts as on target. */
   #progressOf(partition: PartitionInfo): PartitionReassignment | null {
     const { isUsable, metadata: { state } } = this.#parts;
     const { assigned, index, segments, topic: { replicationFactor } } = partition;
@@ -212,13 +220,14 @@ function changedAssignments(
 }
 
 /** ⛔ Clients must not reduce the durability of the offsets topic. */
-function mustRaiseOffsetsFactor(
+function validateOffsetsTopicChange(
   { replicationFactor: present }: TopicInfo,
   { assignments, replicationFactor }: ReassignmentTarget,
 ): void {
   if (replicationFactor > present || (replicationFactor === present && !assignments)) return;
   throw new InvalidReplicationFactorError(
-    `the replicas of ${KAFKA_OFFSETS_TOPIC} cannot be assigned explicitly, and its replication factor ` +
-      `(${present}) can only be increased`,
+    replicationFactor < present
+      ? `the replication factor of ${KAFKA_OFFSETS_TOPIC} cannot be reduced from ${present} to ${replicationFactor}`
+      : `the replicas of ${KAFKA_OFFSETS_TOPIC} cannot be assigned explicitly`,
   );
 }

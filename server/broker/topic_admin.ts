@@ -7,6 +7,8 @@
  * ⛔ Internal topics are invisible to clients, which could otherwise delete the offsets of all groups. Only `register()`
  * accepts their names, because the node creates them with it.
  *
+ * Rule M10 is defined in docs/internals/restore.md.
+ *
  * @module
  */
 
@@ -49,10 +51,10 @@ import type { NewTopic } from "./broker_types.ts";
 import type { NodeSettings } from "./node_settings.ts";
 import {
   changesSettings,
-  mustAgree,
-  mustBeConsistent,
-  mustBeInSync,
   settingsOf,
+  validateMinInSyncReplicas,
+  validateReadOnlySettings,
+  validateSettingsConsistency,
   withSettings,
 } from "./topic_settings.ts";
 
@@ -62,8 +64,8 @@ const MANY_PARTITIONS = 1000;
 const MS_PER_PARTITION = 0.1;
 
 const COMPACTED_PARTITIONS_WARNING =
-  "added partitions to a compacted topic; existing keys stay in their old partitions, " +
-  "where tombstones from Kafka clients no longer reach them: delete such keys over HTTP";
+  "added partitions to a compacted topic; existing keys stay in their old partitions, but Kafka clients " +
+  "may send their tombstones to other partitions: delete such keys over HTTP";
 
 /** Dependencies of {@link TopicAdmin}. */
 export interface TopicAdminParts {
@@ -133,7 +135,7 @@ export class TopicAdmin {
         await this.#create(this.creation(topic, { owner, partitions: partitions ?? 1, settings }));
         continue;
       }
-      mustAgree(known, settings);
+      validateReadOnlySettings(known, settings);
       const count = partitions ?? known.partitions.length;
       if (count < known.partitions.length) throw partitionCountError(known, count);
       if (count > known.partitions.length || changesSettings(settingsOf(known), settings)) {
@@ -153,7 +155,7 @@ export class TopicAdmin {
     { owner = "", validateOnly = false }: ChangeOptions = {},
   ): Promise<TopicInfo> {
     if (await this.#refreshAndFind(topic) !== undefined) throw new TopicExistsError(topic);
-    this.#mustHaveNodes(Number(settings["replication.factor"] ?? 1));
+    this.#requireEnoughNodes(Number(settings["replication.factor"] ?? 1));
     const command = this.creation(topic, {
       assigned,
       owner,
@@ -170,7 +172,7 @@ export class TopicAdmin {
     const made = this.#known(topic);
     if (made === undefined) throw new UnknownTopicError(topic);
     // Another client may have won the race. An identical topic counts as success.
-    if (!isLike(made, command)) throw new TopicExistsError(topic);
+    if (!matchesCommand(made, command)) throw new TopicExistsError(topic);
     return made;
   }
 
@@ -196,8 +198,8 @@ export class TopicAdmin {
   ): Promise<void> {
     const known = await this.#mustFind(topic);
     if (count <= known.partitions.length) throw partitionCountError(known, count);
-    mustBeValidPartitionCount(count);
-    if (validateOnly) return this.#mustHaveCapacity(known, count - known.partitions.length);
+    validatePartitionCount(count);
+    if (validateOnly) return this.#requireCapacity(known, count - known.partitions.length);
     // The command has no effect if another client adds partitions first.
     for (let now: TopicInfo | undefined = known; now.partitions.length < count;) {
       await this.#add(now, count, assigned);
@@ -213,7 +215,7 @@ export class TopicAdmin {
     options?: ChangeOptions,
   ): Promise<void> {
     const known = await this.#mustFind(topic);
-    mustAgree(known, settings);
+    validateReadOnlySettings(known, settings);
     await this.#change(known, settings, options);
   }
 
@@ -228,8 +230,9 @@ export class TopicAdmin {
   async deleteRecords(name: string, offset: number): Promise<number> {
     const partition = await this.#mustFindPartition(name);
     if (offset > logStartOffsetOf(partition)) {
-      // ⛔ Never pass the high watermark, or future messages would be deleted too. Sealed segments are committed, so
-      // they need no query. That lets a user free space when all disks are full and the partition has no leader.
+      // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in sealed segments
+      // are committed, so the leader need not be queried for them. A user can thus free space even when all disks are
+      // full and the partition has no leader.
       const { baseOffset } = openSegmentOf(partition);
       const end = offset <= baseOffset ? baseOffset : await this.#parts.endOf(name);
       if (offset > end) {
@@ -240,7 +243,8 @@ export class TopicAdmin {
       const entry = segmentAt(partition, offset);
       const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
       await this.#propose({ ...trim, firstOffset: offset });
-      // If a folded range was concurrently trimmed or unfolded, its number covers fewer offsets. Retry then.
+      // The entry may be a range of offloaded segments (a folded range). If that range was concurrently trimmed or
+      // split, its segment number now covers fewer offsets, and the trim must be retried.
       const now = this.#parts.metadata.state.partitions.get(name);
       const isShort = now?.topicEpoch === partition.topicEpoch && logStartOffsetOf(now) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
@@ -252,12 +256,12 @@ export class TopicAdmin {
    * Rejects a replication factor above the number of nodes, as Kafka does. `register` accepts it: the topic's segments
    * then have fewer replicas until more nodes join.
    */
-  #mustHaveNodes(replicas: number): void {
+  #requireEnoughNodes(replicas: number): void {
     const nodes = this.#parts.metadata.state.nodes.size;
     if (replicas <= Math.max(1, nodes)) return;
     throw new InvalidReplicationFactorError(
-      `replication factor ${replicas} exceeds the number of nodes (${nodes}): omit it, and ` +
-        `the topic gains replicas as nodes join`,
+      `replication factor ${replicas} exceeds the number of nodes (${nodes}): ` +
+        `use the default factor, and replicas are added as nodes join`,
     );
   }
 
@@ -289,11 +293,11 @@ export class TopicAdmin {
 
   #create(command: CommandOf<"createTopic">): Promise<void> {
     const { owner, partitions, topic: name } = command;
-    return this.#proposeInShare(command, { name, owner }, partitions.length);
+    return this.#proposeWithinLimits(command, { name, owner }, partitions.length);
   }
 
   /** @throws {ShareFullError} */
-  async #proposeInShare(
+  async #proposeWithinLimits(
     command: Command,
     topic: Pick<TopicInfo, "name" | "owner">,
     partitions: number,
@@ -302,23 +306,26 @@ export class TopicAdmin {
     if (partitions >= MANY_PARTITIONS) {
       while (clock.nowMs() < this.#busyUntilMs) {
         await sleep(clock, Math.ceil(this.#busyUntilMs - clock.nowMs()));
-        this.#mustHaveCapacity(topic, partitions);
+        this.#requireCapacity(topic, partitions);
       }
       this.#busyUntilMs = clock.nowMs() + partitions * MS_PER_PARTITION;
     }
-    this.#mustHaveMemory(topic, partitions);
+    this.#requireMemory(topic, partitions);
     this.#proposed += partitions;
     try {
       await this.#propose(command).finally(() => this.#proposed -= partitions);
     } catch (error) {
       // Another client may have used up the capacity.
-      if (error instanceof RejectedError) this.#mustHaveCapacity(topic, partitions);
+      if (error instanceof RejectedError) this.#requireCapacity(topic, partitions);
       throw error;
     }
   }
 
-  /** The cluster-wide limit assumes 1 GiB. Memory budgets can differ by node, so each node enforces its lower limit. */
-  #mustHaveMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
+  /**
+   * Enforces this node's partition limit. The cluster-wide limit assumes a memory budget of 1 GiB, and a node with a
+   * smaller budget has a lower limit.
+   */
+  #requireMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
     const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#parts;
     const max = partitionsMaxForMemory(memoryBytes);
     const queuesProblem = queues.problemWithPartitions(name, count, max);
@@ -329,15 +336,15 @@ export class TopicAdmin {
       (users.byName.get(owner)?.quota.partitions ?? null) !== null;
     if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;
     throw new ShareFullError(
-      `cannot add ${count} partitions to ${name}: the cluster has ${total}, this node's memory allows ${max}, ` +
-        "and each user gets a fair share of that. Delete topics, or increase --memory",
+      `cannot add ${count} partitions to topic ${name}: the cluster has ${total} partitions, and this node's ` +
+        `memory allows ${max}, divided fairly among users. Delete topics, or increase --memory`,
     );
   }
 
-  #mustHaveCapacity(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
+  #requireCapacity(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
     const problem = this.#parts.metadata.state.shareProblem(topic, partitions);
     if (problem !== null) throw new ShareFullError(problem);
-    this.#mustHaveMemory(topic, partitions);
+    this.#requireMemory(topic, partitions);
   }
 
   #propose(command: Command): Promise<void> {
@@ -366,16 +373,18 @@ export class TopicAdmin {
       );
     }
     // A restore must also work in a cluster with fewer nodes.
-    if (!isImport) mustBeInSync(settings, metadata.state.replicasFor(replicationFactor));
-    mustBeValidPartitionCount(partitions);
-    if (!isInternal(topic)) mustBeNameForAll(topic);
+    if (!isImport) {
+      validateMinInSyncReplicas(settings, metadata.state.replicasFor(replicationFactor));
+    }
+    validatePartitionCount(partitions);
+    if (!isInternal(topic)) validateTopicName(topic);
     // Check before the costly placement, because a client may retry in a tight loop.
-    this.#mustHaveCapacity({ name: topic, owner }, partitions);
+    this.#requireCapacity({ name: topic, owner }, partitions);
     // A default retention must not delete from internal topics or dead-letter topics.
     const isOwn = isInternal(topic) || settings[TOPIC_SETTINGS.acceptsDeadLetters.name] === "true";
     // ⛔ M10. Metadata stores "no limit" as "not set", so a default retention would delete the restored messages.
     const inherited = isOwn || isImport ? {} : defaults.ofNewTopics;
-    if (!isImport) mustBeConsistent(withSettings(inherited, settings));
+    if (!isImport) validateSettingsConsistency(withSettings(inherited, settings));
     return {
       kind: "createTopic",
       topic,
@@ -390,8 +399,8 @@ export class TopicAdmin {
 
   async #add(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
     const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
-    mustBeValidPartitionCount(count);
-    this.#mustHaveCapacity(topic, count - from);
+    validatePartitionCount(count);
+    this.#requireCapacity(topic, count - from);
     const partitions = this.#parts.placeFirst({
       assigned: assigned?.slice(from - count),
       name,
@@ -400,7 +409,7 @@ export class TopicAdmin {
       topic,
     });
     const command = { kind: "addPartitions" as const, topic: name, topicEpoch, from, partitions };
-    await this.#proposeInShare(command, topic, count - from);
+    await this.#proposeWithinLimits(command, topic, count - from);
     if (!isCompacted(topic)) return;
     const fields = { topic: name, from, to: count };
     this.#parts.logger.log("warn", COMPACTED_PARTITIONS_WARNING, fields);
@@ -411,10 +420,13 @@ export class TopicAdmin {
     requested: SettingChanges,
     { validateOnly }: ChangeOptions = {},
   ): Promise<void> {
-    mustBeInSync(requested, this.#parts.metadata.state.replicasFor(topic.replicationFactor));
+    validateMinInSyncReplicas(
+      requested,
+      this.#parts.metadata.state.replicasFor(topic.replicationFactor),
+    );
     const { topicEpoch, name, settings: before } = topic;
     const settings = withSettings(before, requested);
-    mustBeConsistent(settings);
+    validateSettingsConsistency(settings);
     if (validateOnly || !changesSettings(before, requested)) return;
     await this.#propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
   }
@@ -425,11 +437,11 @@ function partitionCountError(
   count: number,
 ): InvalidPartitionsError {
   return new InvalidPartitionsError(
-    `topic ${name} has ${partitions.length} partitions: the count can only be increased, not set to ${count}`,
+    `cannot set the partition count of topic ${name} to ${count}: it can only be increased from ${partitions.length}`,
   );
 }
 
-function mustBeValidPartitionCount(partitions: number): void {
+function validatePartitionCount(partitions: number): void {
   if (partitions >= 1 && partitions <= PARTITIONS_MAX) return;
   throw new InvalidPartitionsError(
     `invalid partition count ${partitions}: expected 1 to ${PARTITIONS_MAX}`,
@@ -437,7 +449,7 @@ function mustBeValidPartitionCount(partitions: number): void {
 }
 
 /** Whether the topic matches the specification in the command. */
-function isLike(topic: TopicInfo, command: CommandOf<"createTopic">): boolean {
+function matchesCommand(topic: TopicInfo, command: CommandOf<"createTopic">): boolean {
   const textOf = (
     { durability, replicationFactor, settings, partitions }: TopicInfo | CommandOf<"createTopic">,
   ) => JSON.stringify([durability, replicationFactor, settings, partitions.length]);
@@ -453,14 +465,18 @@ const NAME = /^[A-Za-z0-9._-]{1,249}$/;
 const RESERVED: readonly string[] = [".", "..", KAFKA_OFFSETS_TOPIC];
 
 /** Whether the topic name is valid in all protocols. Topics from older versions may have other names. */
-export function isNameForAll(name: string): boolean {
+export function isValidInAllProtocols(name: string): boolean {
   return NAME.test(name) && !RESERVED.includes(name);
 }
 
 /** @throws {InvalidSettingError} unless the topic name is valid in all protocols. */
-export function mustBeNameForAll(name: string): void {
-  if (isNameForAll(name)) return;
-  const why = RESERVED.includes(name) ? "it is reserved" : `it has ${name.length} characters`;
+export function validateTopicName(name: string): void {
+  if (isValidInAllProtocols(name)) return;
+  const why = RESERVED.includes(name)
+    ? "the name is reserved"
+    : name.length < 1 || name.length > 249
+    ? `the name has ${name.length} characters`
+    : "the name contains an invalid character";
   throw new InvalidSettingError(
     `invalid topic name ${name}: ${why}. Use 1 to 249 letters, digits, ".", "_" and "-"`,
   );

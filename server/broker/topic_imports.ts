@@ -146,21 +146,27 @@ export class TopicImports {
     const { creation } = running, partition = running.partitions[index];
     const counts = countRecords(bytes);
     if (partition === undefined || counts === null) {
-      throw new RejectedError(`malformed records or unknown partition of ${creation.topic}`);
+      throw new RejectedError(
+        partition === undefined
+          ? `imported topic ${creation.topic} has no partition ${index}`
+          : `malformed records at offset ${offset} of ${creation.topic}/${index}`,
+      );
     }
     if (offset + counts.entryCount > OFFSET_MAX) {
       throw new RejectedError(`records at offset ${offset} end above the limit of ${OFFSET_MAX}`);
     }
     // An empty request is a keepalive, and is allowed at any time.
     if (counts.count > 0 && running.appending.has(index)) {
-      throw new RejectedError(`partition ${index} has a request in flight: wait for its response`);
+      throw new RejectedError(
+        `the import of ${creation.topic}/${index} has a request in flight: wait for its response`,
+      );
     }
     const { crc32c, segmentBytes, store } = this.#parts, { logs } = partition;
     const bytesMax = segmentBytesOf(creation, segmentBytes);
     const logsLeft = SEGMENTS_MAX - running.segmentCount;
     const parts = splitIntoLogs({ bytes, offset }, { partition, bytesMax, crc32c, logsLeft });
     for (const { isNewLog, records, timestampMsMax } of parts) {
-      this.#mustFind(id); // it may have been deleted during the last write
+      this.#mustFind(id); // the import may have been aborted during the last write
       if (isNewLog) {
         if (++running.segmentCount > SEGMENTS_MAX) throw tooManySegments();
         const name = partitionName(creation.topic, index);
@@ -231,7 +237,7 @@ export class TopicImports {
     const running = this.#imports.get(id);
     if (running !== undefined && running.timer !== null) return running;
     throw new RejectedError(
-      `import ${id} not found on node ${this.#parts.nodeId}: restart it, and send all requests to the same node`,
+      `import ${id} not found on node ${this.#parts.nodeId}: restart the import, and send all requests to one node`,
     );
   }
 
@@ -293,7 +299,12 @@ function* splitIntoLogs(
     const isValid = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
       header.lengthBytes === reader.end - reader.start && !header.isControl &&
       isTimestamp(header.maxTimestampMs);
-    if (!isValid || offset < end) throw new RejectedError(`invalid record batch at ${offset}`);
+    if (!isValid) throw new RejectedError(`invalid record batch at offset ${offset}`);
+    if (offset < end) {
+      throw new RejectedError(
+        `the record batch at offset ${offset} overlaps earlier records, which end at offset ${end}`,
+      );
+    }
     if (isEmpty) logStart = end = partition.baseOffset = offset;
     isEmpty = false;
     if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();

@@ -18,18 +18,18 @@ import {
 import { TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
 
 /** @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the replicas. */
-export function mustBeInSync(requested: SettingChanges, replicas: number): void {
+export function validateMinInSyncReplicas(requested: SettingChanges, replicas: number): void {
   const { name } = TOPIC_SETTINGS.minInSyncReplicas;
   const wanted = Number(requested[name] ?? 1), majority = majorityOf(replicas);
   if (wanted <= majority) return;
   throw new InvalidSettingError(
-    `${name}=${wanted} requires ${2 * wanted - 1} replicas on as many nodes: the write quorum ` +
-      `is always a majority, here ${majority} of ${replicas} replicas`,
+    `${name}=${wanted} requires at least ${2 * wanted - 1} replicas, but the topic has ` +
+      `${replicas}: the write quorum is always a majority of the replicas (${majority})`,
   );
 }
 
 /** @throws {InvalidSettingError} if the settings of one topic contradict each other. */
-export function mustBeConsistent(settings: SettingValues): void {
+export function validateSettingsConsistency(settings: SettingValues): void {
   const min = valueOf(TOPIC_SETTINGS.compactionLagMsMin, settings);
   const max = valueOf(TOPIC_SETTINGS.compactionLagMsMax, settings);
   if (min <= max) return;
@@ -59,7 +59,7 @@ export function settingsOf({ durability, replicationFactor, settings }: TopicInf
 }
 
 /** @throws {InvalidSettingError} if the request would change a read-only setting of the topic. */
-export function mustAgree(topic: TopicInfo, requested: SettingChanges): void {
+export function validateReadOnlySettings(topic: TopicInfo, requested: SettingChanges): void {
   const present = settingsOf(topic);
   for (const { name } of Object.values(TOPIC_SETTINGS).filter((row) => "isReadOnly" in row)) {
     const [has = null, wanted = null] = [present[name], requested[name]];

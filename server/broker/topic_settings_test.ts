@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { describeSettings, InvalidSettingError, parseSettings } from "../common/mod.ts";
 import { isCompacted, retentionOf, TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
-import { mustAgree, mustBeConsistent, withSettings } from "./topic_settings.ts";
+import {
+  validateReadOnlySettings,
+  validateSettingsConsistency,
+  withSettings,
+} from "./topic_settings.ts";
 
 const DEFAULTS = {
   fsync: "each",
@@ -16,20 +20,20 @@ function kafka(entries: Record<string, string | null>) {
   return parseSettings(TOPIC_SETTINGS, Object.entries(entries));
 }
 
-Deno.test("mustAgree() accepts a topic's current settings, and rejects different ones", () => {
+Deno.test("validateReadOnlySettings() accepts a topic's current settings, and rejects different ones", () => {
   const topic = {
     name: "t",
     replicationFactor: 3,
     durability: "none" as const,
   } as TopicInfo;
-  mustAgree(topic, {});
-  mustAgree(topic, { "replication.factor": "3", fsync: "none" });
+  validateReadOnlySettings(topic, {});
+  validateReadOnlySettings(topic, { "replication.factor": "3", fsync: "none" });
   assert.throws(
-    () => mustAgree(topic, { "replication.factor": "1" }),
+    () => validateReadOnlySettings(topic, { "replication.factor": "1" }),
     /replication.factor=3, not replication.factor=1/,
   );
   assert.throws(
-    () => mustAgree(topic, { fsync: "each" }),
+    () => validateReadOnlySettings(topic, { fsync: "each" }),
     /exists with fsync=none/,
   );
 });
@@ -113,10 +117,11 @@ Deno.test("An empty cleanup.policy neither deletes nor compacts", () => {
   assert.deepEqual(retentionOf({ settings }), retentionOf({ settings: {} }));
 });
 
-Deno.test("mustBeConsistent() rejects a minimum compaction lag above the maximum", () => {
-  mustBeConsistent({ "min.compaction.lag.ms": "5", "max.compaction.lag.ms": "5" });
+Deno.test("validateSettingsConsistency() rejects a minimum compaction lag above the maximum", () => {
+  validateSettingsConsistency({ "min.compaction.lag.ms": "5", "max.compaction.lag.ms": "5" });
   assert.throws(
-    () => mustBeConsistent({ "min.compaction.lag.ms": "6", "max.compaction.lag.ms": "5" }),
+    () =>
+      validateSettingsConsistency({ "min.compaction.lag.ms": "6", "max.compaction.lag.ms": "5" }),
     /min.compaction.lag.ms=6 exceeds max.compaction.lag.ms=5/,
   );
 });

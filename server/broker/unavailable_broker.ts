@@ -78,17 +78,17 @@ const LOCAL_READS = [
 /**
  * Returns a broker for a node whose storage has failed. It serves local reads, and rejects other calls with `reason`.
  *
- * @param isAlone Whether the cluster has no other node for clients to use.
+ * @param isOnlyNode Whether the cluster has no other node for clients to use.
  */
 export function localReadsOnlyBroker(
   broker: Broker,
   reason: string,
-  { isAlone }: { isAlone: boolean },
+  { isOnlyNode }: { isOnlyNode: boolean },
 ): Broker {
   const rejecting = unavailableBroker(`${reason.replace(/\.$/, "")}; connect to another node`);
   return Object.assign(rejecting, {
     ...Object.fromEntries(LOCAL_READS.map((name) => [name, broker[name].bind(broker)])),
-    isNotServing: !isAlone,
+    isNotServing: !isOnlyNode,
     partitions: broker.partitions,
     describeTopic: (topic: string) => broker.describeTopic(topic),
   });

@@ -1,5 +1,6 @@
 /**
- * Determines which nodes to advertise to clients: the reachable ones, and unreachable ones that must be alive. Example:
+ * Determines which nodes to advertise to clients: those that this node can reach, and those that it cannot reach but
+ * that are evidently alive. For example:
  *
  * 1. A firewall separates nodes 2 and 3. Node 1 and the clients still reach both.
  * 2. Node 3 continues to lead its partitions, because the Raft leader has contact with it.
@@ -28,7 +29,7 @@ export interface UsableNodesParts {
 /** The set of nodes that the broker and the group coordinator advertise to clients. */
 export class UsableNodes {
   readonly #parts: UsableNodesParts;
-  /** Unreachable nodes that still lead a partition whose other replicas could have failed over. */
+  /** Unreachable nodes that still lead a partition. They must be alive, or the partition would have failed over. */
   #leading: ReadonlySet<number> = new Set();
   #checkedMs = -Infinity;
 

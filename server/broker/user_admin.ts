@@ -18,7 +18,7 @@ import {
 } from "../common/mod.ts";
 import type { Metadata, ScramCredential, UserCommand, UserInfo } from "../metadata/mod.ts";
 
-/** Length of the cluster-wide secret in the user table, in bytes. */
+/** Length of the cluster-wide secret that metadata stores with the users, in bytes. */
 const SECRET_BYTES = 32;
 
 /** Maximum salt length, in bytes. Kafka clients use 26. Metadata stores the salt, and each login transmits it. */
@@ -88,7 +88,8 @@ export class UserAdmin {
     }
     const salt = credentials?.find(({ salt }) => salt.length > SALT_BYTES_MAX)?.salt;
     if (salt !== undefined) {
-      const text = `salt of ${salt.length} bytes exceeds the limit of ${SALT_BYTES_MAX}`;
+      const text =
+        `the SCRAM salt of ${salt.length} bytes exceeds the limit of ${SALT_BYTES_MAX} bytes`;
       throw new InvalidSettingError(text);
     }
     const invalidIterations = credentials?.map(({ iterations }) => iterations)
@@ -170,9 +171,12 @@ export class UserAdmin {
   }
 
   async #derive(password: string): Promise<ScramCredential[]> {
-    if (password === "" || !isSaslText(password)) {
-      const text = "is empty, or contains characters that clients encode inconsistently";
-      throw new RejectedError(`the password ${text}`);
+    if (password === "") throw new RejectedError("the password must not be empty");
+    if (!isSaslText(password)) {
+      throw new RejectedError(
+        "the password contains characters that are not allowed for SASL: " +
+          "use printable characters in Unicode normalization form NFKC, such as ASCII",
+      );
     }
     const keys = await newScramKeys(password, (count) => this.#randomBytes(count));
     return [...keys].map(([mechanism, ofMechanism]) => ({ mechanism, ...ofMechanism }));

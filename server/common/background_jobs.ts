@@ -113,19 +113,19 @@ export class BackgroundJobs {
         (job) => job.state !== "ok",
       ),
       walrus_background_job_successes_total: counter(
-        "Number of successful attempts.",
+        "Number of successful attempts of the background job.",
         (job) => job.successes,
       ),
       walrus_background_job_failures_total: counter(
-        "Number of failed attempts.",
+        "Number of failed attempts of the background job.",
         (job) => job.failures,
       ),
       walrus_background_job_last_success_timestamp_seconds: gauge(
-        "Unix time of the last success, or 0 if there was none since the node started.",
+        "Unix time of the job's last success, or 0 if it has not succeeded since the node started.",
         (job) => (job.lastSuccessMs ?? 0) / 1000,
       ),
       walrus_background_job_last_failure_timestamp_seconds: gauge(
-        "Unix time of the last failure, or 0 if there was none since the node started.",
+        "Unix time of the job's last failure, or 0 if it has not failed since the node started.",
         (job) => (job.lastErrorMs ?? 0) / 1000,
       ),
     }),
@@ -209,7 +209,7 @@ export class BackgroundJob {
     });
   }
 
-  /** Runs one attempt and records its outcome. Attempts may overlap. Resolves with whether `work` succeeded. */
+  /** Runs one attempt and records its outcome. Attempts may overlap. Resolves with `true` if `work` succeeded. */
   run(work: () => unknown, subject = ""): Promise<boolean> {
     return this.track((async () => await work())(), subject).then(() => true, () => false);
   }
@@ -262,7 +262,8 @@ export class BackgroundJob {
     const nowMs = this.#clock.nowMs();
     this.#history.failures++;
     this.#history.lastError = { atMs: nowMs, subject, error };
-    // Track failures across subjects too: with thousands of subjects, the first retry of one may be hours away.
+    // Also track how long all subjects have been failing. With thousands of subjects, hours may pass before any single
+    // subject is retried.
     if (this.#failures.size === 0 || this.#allFailSinceMs > nowMs) this.#allFailSinceMs = nowMs;
     const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
     if (count > 0 || this.#failures.size < SUBJECTS_MAX) {

@@ -57,7 +57,8 @@ export interface NodeConfig
   join: Address | null;
   /**
    * Further members, tried round-robin with `join`. ⛔ Without `join`, a node with an empty disk bootstraps a cluster
-   * only if a majority of them report that they have none, because the node may have lost its disk.
+   * only if a majority of these addresses report that they belong to no cluster. Otherwise a member that has lost its
+   * disk would create a second cluster.
    */
   otherMembers?: readonly Address[];
   /** Time to wait for an existing cluster to connect before bootstrapping a new one, in milliseconds. Default: 0. */
@@ -121,7 +122,7 @@ export interface NodeBounds {
   raftSnapshotEntries?: number;
   /** Maximum size of the records in one replication message, in bytes. A single large append may exceed it. */
   messageBytes?: number;
-  /** Payload bytes between two producer tables in a segment's log (leader/batch_appender.ts). */
+  /** Payload bytes between two snapshots of the producer state in a segment's log (leader/batch_appender.ts). */
   producersEveryBytes?: number;
   /** An append above this size is sent before its predecessor commits (partitions/append/partition_queue.ts). */
   earlyGroupBytes?: number;
@@ -146,7 +147,7 @@ export interface RebalanceBounds {
 
 /** Timeouts and size limits of the backup. backup/backup.ts has the defaults. */
 export interface BucketBounds {
-  /** ⛔ A longer cycle (ms) writes no restore point. Bucket garbage collection relies on this. */
+  /** Maximum duration of a backup cycle (ms). ⛔ A longer one writes no restore point; garbage collection needs that. */
   readonly cycleMsMax: number;
   readonly sweepEveryMs: number;
   /** Time without a response or upload from a partition after which restore points proceed without it (ms). */
@@ -160,13 +161,13 @@ export interface BucketBounds {
   readonly sealedUploadsMax: number;
   /** Maximum number of objects whose records one verification reads. */
   readonly sampleObjectsMax: number;
-  /** Minimum number of adjacent entries to fold, unless fewer fill a segment manifest. At least 2. */
+  /** Minimum number of adjacent offloaded segments to combine into a manifest, unless fewer fill one. At least 2. */
   readonly foldEntriesMin: number;
   /** Maximum number of segments in a new manifest. */
   readonly manifestSegmentsMax: number;
 }
 
-/** Size limits of the delay lists, in which queues store delayed messages (queues/delay_lists.ts). */
+/** Size limits of the delay lists: sorted on-disk indexes of a queue's delayed messages (queues/delay_lists.ts). */
 export interface ListBounds {
   /** Number of delayed messages above which they are written to a delay list. */
   readonly runsDelayed: number;
@@ -206,7 +207,7 @@ export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
   DEFAULT_LIMITS.frameBytesTarget - MESSAGE_HEAD_BYTES_MAX;
 /** Default of `failoverMs`. It spans several heartbeats, which nodes send every 250 ms. */
 export const FAILOVER_MS_DEFAULT = 1000;
-/** `bootstrapWaitMs` across hosts. Nodes retry a connection to an unreachable peer within four seconds. */
+/** `bootstrapWaitMs` for a cluster on several hosts. Nodes retry a connection to a peer within four seconds. */
 export const BOOTSTRAP_WAIT_MS = 5000;
 /** `bootstrapWaitMs` on a single host, where nodes reconnect much more often (`LOOPBACK_BACKOFF`). */
 export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
@@ -297,7 +298,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     // A compressed batch can hold several messages per byte. This default keeps a segment well below 2^31 offsets.
     default: 1_000_000_000,
     description:
-      "Number of messages at which a segment is sealed. If unset, PUT uses a limit of 1000000.",
+      "Number of messages at which a segment is sealed. If unset, segments that PUT writes to are sealed at 1000000.",
     isReadOnly: true,
   },
   groupInitialDelayMs: {

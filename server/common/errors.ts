@@ -26,7 +26,7 @@ export class UnknownTopicError extends Error {
   constructor(readonly topic: string) {
     const hint = topic.includes("/")
       ? "the topic or partition does not exist"
-      : `list topics with "walrus cli topics", or create it with "walrus cli register ${topic}"`;
+      : `create it with "walrus cli register ${topic}", or list the topics with "walrus cli topics"`;
     super(`unknown topic ${topic}: ${hint}`);
   }
 }
@@ -69,7 +69,7 @@ export class InvalidPartitionsError extends Error {
   override readonly name = "InvalidPartitionsError";
 }
 
-/** The caller has exhausted its fair share of a resource, or the resource's global limit is reached. */
+/** A resource limit is reached: either the cluster-wide limit, or the part of it that one user may use. */
 export class ShareFullError extends Error {
   override readonly name = "ShareFullError";
 }
@@ -170,8 +170,8 @@ export class TopicRecreatedError extends OffsetOutOfRangeError {
   constructor(topic: string) {
     // Clients match on the prefix of this message (client/response_values.ts).
     super(
-      `topic re-created: topic ${topic} was deleted and created again, so its offsets restart at 0: ` +
-        "reset the consumer's offsets",
+      `topic re-created: topic ${topic} was deleted and created again, so its offsets restart at 0. ` +
+        "Reset the consumer's offsets",
     );
   }
 }
@@ -199,7 +199,7 @@ export class PartitionNeededError extends RejectedError {
   constructor(topic: string, partitions: number) {
     // Clients match on the prefix of this message (client/response_values.ts).
     super(
-      `partition needed: topic ${topic} has ${partitions} partitions: specify one from ${topic}/0 to ${topic}/${
+      `partition needed: topic ${topic} has ${partitions} partitions; specify one from ${topic}/0 to ${topic}/${
         partitions - 1
       }`,
     );

@@ -1,6 +1,6 @@
 /**
- * A clock for state that clients share, such as groups, transactions and queues. Client requests determine that state,
- * so a bug in its timers must not crash the process. A failed `assert` still does.
+ * A clock for the timers of groups, transactions and queues. Client requests determine that state, so an exception in
+ * one of these timers must not crash the process. A failed `assert` still stops the node.
  *
  * @module
  */

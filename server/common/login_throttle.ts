@@ -63,7 +63,7 @@ interface Host {
 
 /** The attempts of one host to log in as one user. */
 interface Attempts {
-  /** The time at which the cost of all failed logins so far is paid off. */
+  /** The time at which the rate limiter's bucket is empty again. Each failed login moves it forward. */
   untilMs: number;
   /** Time of the last successful login. */
   lastLoginMs: number;
@@ -163,7 +163,7 @@ export class LoginThrottle {
     });
   }
 
-  /** ⛔ Picks at random. With a fixed order, an attacker with many connections could starve other clients. */
+  /** ⛔ Removes a random waiting attempt. With a fixed order, an attacker with many connections could starve others. */
   #take({ waiting }: Attempts): Attempts["waiting"][number] {
     return waiting.splice(this.#random.below(waiting.length), 1)[0]!;
   }

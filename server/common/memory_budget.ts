@@ -1,6 +1,6 @@
 /**
- * A node's memory budget (`--memory`), and each component's share of it. No component defines its own node-wide memory
- * limit.
+ * A node's memory budget (`--memory`), and its division into shares. A share is the fixed part of the budget that one
+ * component may use, and is unrelated to Kafka's share groups. No component defines its own node-wide memory limit.
  *
  * @module
  */
@@ -30,7 +30,7 @@ export const MEMORY_SHARES = {
   requestState: { percent: 4, mibMax: 256 },
   /** Fetched records and pages that clients have not read yet. */
   responses: { percent: 4, mibMax: 32 },
-  /** Messages above 1 MiB, decompressed, from their read until the client has received them. */
+  /** Decompressed messages above 1 MiB. Each counts from the time it is read until the client has received it. */
   largeMessages: { percent: 8, mibMax: 96 },
   /** Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`). */
   readCache: { percent: 8, mibMax: 176 },
@@ -116,12 +116,15 @@ export class MemoryBudget {
     }),
     defineRowMetrics({ rows: () => this.shares, labels: ["share"] }, {
       walrus_memory_share_limit_bytes: gauge(
-        "Size of a share of the memory budget.",
+        "Part of the memory budget that is assigned to the component named by the share label.",
         (row) => row.limitBytes,
       ),
-      walrus_memory_share_used_bytes: gauge("Memory in use in a share.", (row) => row.usedBytes),
+      walrus_memory_share_used_bytes: gauge(
+        "Memory in use by the component named by the share label.",
+        (row) => row.usedBytes,
+      ),
       walrus_memory_share_waiting_requests: gauge(
-        "Number of requests waiting for memory.",
+        "Number of requests waiting for memory in the component named by the share label.",
         (row) => row.waiting,
       ),
     }),

@@ -1,5 +1,6 @@
 /**
- * A memory pool from which concurrent work reserves bytes, with fair queuing between users.
+ * A memory pool from which concurrent work reserves bytes, with fair queuing between users. Rules Y2 and Y3 are defined
+ * in docs/internals/memory.md.
  *
  * @module
  */
@@ -71,7 +72,7 @@ interface Entry {
  * - ⛔ Y2: an owner that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
  *   message would wait forever on a small node, and one owner's slow requests would block all other large requests.
  *   The pool can therefore be exceeded by one reservation.
- * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the largest owner. Otherwise a client
+ * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
  *   that stops reading would block all others.
  * - ⛔ A caller must not wait for a pool while it holds a reservation of that pool. Two such callers deadlock.
  */
@@ -236,7 +237,7 @@ export class MemoryPool {
     }
   }
 
-  /** Evicts the stalled holders of the largest owner that has any. */
+  /** Evicts the stalled holders of one owner: the owner that holds the most bytes among those with stalled holders. */
   #evictStalled(): void {
     this.#evictionCheck = null;
     const nowMs = this.#clock.nowMs();

@@ -44,10 +44,10 @@ export class Passwords {
   }
 
   /** Checks a password in constant time for a given length. */
-  accepts(given: Uint8Array): boolean {
+  accepts(candidate: Uint8Array): boolean {
     let isAccepted = false;
     for (const password of this.#accepted) {
-      if (isSame(password, given)) isAccepted = true;
+      if (timingSafeEquals(password, candidate)) isAccepted = true;
     }
     return isAccepted;
   }
@@ -63,8 +63,10 @@ export class Passwords {
   }
 }
 
-function isSame(password: Uint8Array, given: Uint8Array): boolean {
-  let difference = password.length ^ given.length;
-  for (let i = 0; i < given.length; i++) difference |= given[i]! ^ password[i % password.length]!;
+function timingSafeEquals(password: Uint8Array, candidate: Uint8Array): boolean {
+  let difference = password.length ^ candidate.length;
+  for (let i = 0; i < candidate.length; i++) {
+    difference |= candidate[i]! ^ password[i % password.length]!;
+  }
   return difference === 0;
 }

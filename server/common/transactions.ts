@@ -1,5 +1,6 @@
 /**
- * The interface between the transaction coordinator and partition leaders (docs/internals/transactions.md).
+ * The interface between the transaction coordinator and partition leaders (docs/internals/transactions.md). Rule M9 is
+ * defined in docs/internals/restore.md.
  *
  * @module
  */
@@ -61,7 +62,7 @@ export interface TransactionalWrite {
   readonly mayAdd: boolean;
 }
 
-/** A leader's request to the coordinator, sent for a producer's first batch without an open transaction there. */
+/** A request to add a partition to a transaction. The partition leader sends it on the transaction's first batch. */
 export interface TransactionJoin extends PartitionWithEpoch, TransactionalWrite {
   readonly producerId: bigint;
   readonly producerEpoch: number;

@@ -1,6 +1,8 @@
 /**
  * The backup's state in metadata: its prefix in the bucket, the cluster's claims on it, and known corruption. No I/O.
- * `server/features/backup/claims.ts` explains claims.
+ *
+ * A *claim* is a random token that is stored both here and in the bucket. It detects a second copy of the cluster that
+ * writes to the same prefix (see `server/features/backup/claims.ts`).
  *
  * @module
  */
@@ -9,14 +11,14 @@ import type { CommandOf } from "./command.ts";
 
 /** Number of claims retained in metadata. An older claim in the bucket can't be attributed to this cluster. */
 export const CLAIMS_MAX = 128;
-/** Maximum number of previous prefixes that are waiting to be closed. */
+/** Maximum number of previous prefixes that have not yet been marked as closed to further writes. */
 const UNCLOSED_MAX = 16;
 
 /** The state of the backup. Immutable: each command replaces the value. */
 export interface BackupHistory {
   /** The backup prefix is the cluster id followed by this suffix. Empty for the first prefix. */
   readonly suffix: string;
-  /** Suffixes of previous prefixes that may still be open. The first claim on the new prefix clears the list. */
+  /** Suffixes of previous prefixes that may not be marked as closed yet. The first claim on the new one clears them. */
   readonly unclosed: readonly string[];
   /** Number of claims made on the prefix. */
   readonly claimCount: number;

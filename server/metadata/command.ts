@@ -238,7 +238,7 @@ const NEW_TOPIC = {
   partitions: segmentNodes,
   /**
    * 1, or for a re-created topic a number above all segments of the deleted topic. Any other value makes the command a
-   * no-op. ⛔ Segment numbers are never reused, because old records and fences may still exist on some disk.
+   * no-op. ⛔ Segment numbers are never reused, because a disk may still have records or fences of the deleted topic.
    */
   firstSegment: u32,
   settings: topicSettings,
@@ -278,7 +278,7 @@ const COMMANDS = {
     length: u64,
     /** Total payload bytes of the messages, for status reports. */
     bytes: u64,
-    /** Set by a recovery if too many replicas were uncertain. Possible data loss is always reported. */
+    /** Set by a recovery if too many replicas may have lost acknowledged writes. Status reports show the flag. */
     mayHaveLost: bool,
     /** The shared cursor at the end of the segment: the offset that the next `GET` returns. */
     cursor: u64,
@@ -322,8 +322,8 @@ const COMMANDS = {
    */
   deleteTopic: struct({ topic: string, topicEpoch: u32 }),
   /**
-   * Deletes the partition's sealed segments before `firstSegment`. With a `firstOffset`, the segments that
-   * `producersSegment` or `queuesSegment` protect remain below the log start offset. The leader deletes them later.
+   * Deletes the partition's sealed segments before `firstSegment`. If `firstOffset` is set, the segments with the
+   * latest producer or queue state are retained below the log start offset. The leader deletes them later.
    */
   trimPartition: struct({
     partition: string,
@@ -406,7 +406,7 @@ const COMMANDS = {
       purgedBefore: u64,
       /** Whether the newly cleaned range contains tombstones. */
       hasTombstones: bool,
-      /** Wall-clock time after the last swap, in Unix milliseconds, or 0 if unknown. */
+      /** Wall-clock time after the run's last `replaceSegments`, in Unix milliseconds, or 0 if unknown. */
       ms: u64,
       keyless: u64,
     })),
@@ -438,7 +438,7 @@ const COMMANDS = {
     owner: string,
     settings: topicSettings,
     before: topicSettings,
-    /** See `DeadLetterSettingChange.user`. */
+    /** The user who makes the change. See `DeadLetterSettingChange.user`. */
     chooser: orNull(string),
     /** Settings that are attributed to `chooser` even though their values don't change. */
     confirmed: list(string),
@@ -474,13 +474,13 @@ const COMMANDS = {
   /** Sets `MetadataState.expectedNodes`. */
   expectNodes: struct({ count: u32 }),
   /**
-   * Adds the next claim on the backup prefix. This command and the next three are rejected unless `suffix` identifies
-   * the current prefix. See `backup_history.ts`.
+   * Records the cluster's next claim (ownership token) on the backup prefix. This command and the next three are
+   * rejected unless `suffix` identifies the current prefix. See `backup_history.ts`.
    */
   claimBackup: struct({ suffix: string, number: u64, token: string }),
   /** Suspends the backup until it moves to a new prefix. */
   reportBackupConflict: struct({ suffix: string, conflict: string }),
-  /** Records the result of a verification. */
+  /** Records the corrupt and missing objects that a verification of the backup has found. */
   reportBackupCorruption: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
   /** Switches to a new prefix. Uploaded segments remain under the old one until they are copied. */
   moveBackup: struct({ suffix: string, newSuffix: string }),
@@ -504,7 +504,8 @@ const COMMANDS = {
   }),
   /**
    * Replaces adjacent offloaded segments and folded ranges with one range (see `folds.ts`). ⛔ The proposer has read the
-   * manifest back from the bucket. Rejected unless the entries are unchanged and `sequence` is the partition's next.
+   * manifest back from the bucket. Rejected unless the entries are unchanged and `sequence` is the partition's
+   * `foldCount` + 1.
    */
   foldSegments: struct({
     partition: string,
@@ -563,8 +564,8 @@ export function readFormat(reader: ByteReader, what: string): number {
  * Three-way merge: applies a client's change from `before` to `wanted` to the current settings `now`. A setting that
  * has changed since `before` keeps its current value.
  *
- * ⛔ This holds even if the client changes the same setting. The command may be a retry after a lost response, and it
- * must not undo another client's acknowledged change.
+ * ⛔ The current value wins even if the client changes the same setting. The command may be a retry after a lost
+ * response, and a retry must not undo another client's acknowledged change.
  */
 export function mergeSettings(
   now: SettingValues,

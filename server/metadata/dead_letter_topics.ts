@@ -1,8 +1,10 @@
 /**
  * The default dead-letter topic of a queue, and the settings that it inherits from the source topic. No I/O.
  *
- * A dead letter is a copy of a message. Without inheritance, any worker could get a message uploaded although its topic
- * is excluded from the backup, or retain it beyond the topic's retention.
+ * A dead letter is a copy of a message. If the dead-letter topic didn't inherit these settings, a worker could
+ * dead-letter a message to bypass the source topic's exclusion from the backup, or its retention limit.
+ *
+ * docs/internals/queue-rules.md defines rule O3.
  *
  * @module
  */

@@ -33,7 +33,10 @@ export class DeletedQueues {
     return this.#all.get(keyOf(topic, name));
   }
 
-  /** At the limit, evicts the oldest tombstone of the owner with the most, so no user can evict the others'. */
+  /**
+   * Adds a tombstone. At the limit, it evicts the oldest tombstone of the user who owns the most, so that one user
+   * can't evict the tombstones of the others.
+   */
   add(queue: DeletedQueue): void {
     this.remove(queue.topic, queue.name);
     this.#all.set(keyOf(queue.topic, queue.name), queue);

@@ -1,5 +1,6 @@
 /**
- * The metadata of folded segments (see docs/internals/tiered-storage.md). No I/O.
+ * The metadata of folded segments. No I/O. docs/internals/tiered-storage.md defines rules F1 to F4, and
+ * docs/internals/queue-rules.md defines QS3.
  *
  * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called a *folded range*. A
  * *segment manifest* in the bucket lists the segments. The range has the fields of a single offloaded segment:
@@ -80,9 +81,11 @@ export function foldableIn(
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isOffloaded(segment) && segment.stored === folder && !isNeeded(segment) &&
-    // ⛔ F4: a new leader must be able to locate producer state, queue state and delay lists from metadata alone.
+    // ⛔ F4: a new leader must be able to locate producer state, queue state and the index of delayed messages (the
+    // delay lists) from metadata alone.
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
-    // Possible data loss must stay visible. Seal times in a manifest are relative to the last one, so they must be set.
+    // A folded range can't record possible data loss. A manifest also needs the seal time of every segment, because it
+    // stores these times relative to the last one.
     !segment.mayHaveLost && segment.sealedMs > 0;
 }
 
@@ -208,7 +211,7 @@ export function applyFold(
   const partition = state.partitions.get(command.partition), name = command.partition;
   if (partition === undefined) return `${name} was deleted`;
   if (command.kind === "foldSegments") {
-    // ⛔ The operator deletes the old prefix once it is unreferenced. A delayed command must not reference it again.
+    // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
     if (!command.folder.endsWith(state.backup.suffix)) {
       return "the backup has moved to a new prefix";
     }

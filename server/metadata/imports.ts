@@ -20,7 +20,7 @@ export function applyImport(
   if (known !== undefined || state.firstSegmentOf(name) !== firstSegment) {
     return `topic ${name} was created concurrently`;
   }
-  // ⛔ On restart, a node deletes the logs of imports that are not in metadata.
+  // ⛔ If the node has restarted, the imported logs no longer exist: at startup, it deletes logs that metadata lacks.
   if (state.nodes.get(node)?.nodeEpoch !== nodeEpoch) {
     return `node ${node} restarted during the import`;
   }

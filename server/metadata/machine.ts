@@ -64,9 +64,9 @@ export class MetadataMachine implements StateMachine {
   }
 
   /**
-   * Whether the segment is closed according to a durable local snapshot, and therefore immediately after any restart.
-   * Commands after the snapshot don't count. Raft doesn't persist its commit index separately, so a restarted node may
-   * apply them late.
+   * Whether the segment is closed according to a durable local snapshot. If so, it is also closed immediately after any
+   * restart. Commands after the snapshot don't count: Raft doesn't persist its commit index separately, so a restarted
+   * node may apply them only later.
    */
   isPermanentlyEnded(target: { partition: string; segment: number }): boolean {
     const { open, topics, firstMin } = this.#durable;

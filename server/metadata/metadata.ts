@@ -58,7 +58,7 @@ export function serveMetadata(
 ): Endpoints {
   return serve(METADATA_RPC, {
     raft: (message, caller) => {
-      if (isDurabilityClaim(message) && isOtherDisk(metadata, caller)) return;
+      if (isDurabilityClaim(message) && isOtherIncarnation(metadata, caller)) return;
       raft.step(caller.nodeId, message);
     },
     propose: (command) => metadata.proposeAsLeader(command.slice(), REQUEST_TIMEOUT_MS),
@@ -71,7 +71,7 @@ export function serveMetadata(
  * removed node whose message was delayed. The handshake makes the same check, but the connection may predate the
  * metadata change.
  */
-function isOtherDisk(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
+function isOtherIncarnation(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
   const known = metadata.state.nodes.get(nodeId);
   return known !== undefined && known.incarnation !== incarnation;
 }
@@ -82,7 +82,7 @@ export interface MetadataParts {
   readonly raft: RaftNode;
   readonly peers: Peers;
   readonly clock: Clock;
-  /** Charged for each command that has an owner. Default: no quota. */
+  /** Charges the size of each command that has an `owner` to that user's storage quota. Default: no quota. */
   readonly storageQuotas?: Pick<StorageQuotas, "charge">;
 }
 
@@ -98,7 +98,7 @@ export class Metadata {
   #refreshedMs = -Infinity;
   #topicsVersion = 0;
   /** Proposals from this node that are awaiting a response. */
-  readonly #unanswered: Set<Promise<void>> = new Set();
+  readonly #inFlight: Set<Promise<void>> = new Set();
   #isStopped = false;
 
   constructor(parts: MetadataParts) {
@@ -154,8 +154,8 @@ export class Metadata {
    */
   propose(command: Command, options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     const proposal = this.#propose(command, options);
-    this.#unanswered.add(proposal);
-    const untrack = () => void this.#unanswered.delete(proposal);
+    this.#inFlight.add(proposal);
+    const untrack = () => void this.#inFlight.delete(proposal);
     proposal.then(untrack, untrack);
     return proposal;
   }
@@ -170,22 +170,22 @@ export class Metadata {
 
   /** Resolves when all earlier proposals through this node have succeeded or failed. */
   async settled(): Promise<void> {
-    await Promise.allSettled([...this.#unanswered]);
+    await Promise.allSettled([...this.#inFlight]);
   }
 
   async #propose(command: Command, options: { timeoutMs: number }): Promise<void> {
     const deadlineMs = this.#clock.nowMs() + options.timeoutMs;
     const bytes = encodeCommand(command, this.state.format);
-    mustBeReadable(bytes);
+    validateEncoding(bytes);
     if ("owner" in command) {
       this.#storageQuotas?.charge(command.owner, "state", ENTRY_OVERHEAD_BYTES + bytes.length);
     }
     let isSent = false;
     for (;;) {
       const timeoutMs = deadlineMs - this.#clock.nowMs();
-      if (this.#isStopped) throw stopping(isSent);
+      if (this.#isStopped) throw stoppedError(isSent);
       if (timeoutMs <= 0) {
-        throw isSent ? unanswered(options.timeoutMs) : leaderless(options.timeoutMs);
+        throw isSent ? timeoutError(options.timeoutMs) : noLeaderError(options.timeoutMs);
       }
       try {
         const outcome = await this.#proposeOnce(bytes, timeoutMs);
@@ -208,8 +208,8 @@ export class Metadata {
    */
   async proposeAsLeader(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
-    // ⛔ Validate first. A malformed command can't be removed from the log, and would block the state machine
-    // everywhere.
+    // ⛔ Validate first. A malformed command can't be removed from the Raft log, and would block the state machine on
+    // every node.
     decodeCommand(command);
     const { index, result } = await this.#raft.propose(command, { timeoutMs });
     const outcome = result as Outcome;
@@ -280,10 +280,11 @@ export class Metadata {
  *
  * @throws {RejectedError}
  */
-function mustBeReadable(command: Uint8Array): void {
+function validateEncoding(command: Uint8Array): void {
   if (command.length > MAX_COMMAND_BYTES) {
     throw new RejectedError(
-      `metadata change exceeds ${MAX_COMMAND_BYTES} bytes: split it into smaller requests`,
+      `metadata change of ${command.length} bytes exceeds the limit of ${MAX_COMMAND_BYTES}: ` +
+        "split it into smaller requests",
     );
   }
   try {
@@ -294,20 +295,20 @@ function mustBeReadable(command: Uint8Array): void {
   }
 }
 
-function leaderless(waitedMs: number): UnavailableError {
+function noLeaderError(waitedMs: number): UnavailableError {
   return new UnavailableError(
     `no metadata leader after ${waitedMs} ms: check that a majority of the nodes is running`,
   );
 }
 
-function stopping(isSent: boolean): Error {
+function stoppedError(isSent: boolean): Error {
   const why = "this node is shutting down or has failed";
   return isSent
     ? new OutcomeUnknownError(`${why}; the change may or may not have been applied`)
     : new UnavailableError(`${why}; the change was not applied`);
 }
 
-function unanswered(waitedMs: number): OutcomeUnknownError {
+function timeoutError(waitedMs: number): OutcomeUnknownError {
   return new OutcomeUnknownError(
     `the metadata leader did not respond within ${waitedMs} ms; the change may or may not have been applied`,
   );

@@ -6,7 +6,7 @@
  * - `rewrites.ts`, `stored.ts` and `folds.ts` apply the commands for compaction, tiered storage and segment manifests.
  * - `machine.ts` connects the state to Raft, and `snapshot.ts` encodes it.
  *
- * Uses `raft/` and `server/rpc/`. It never accesses segment data.
+ * Uses `raft/` and `server/rpc/`. This module never accesses segment data.
  *
  * @module
  */

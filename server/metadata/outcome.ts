@@ -18,7 +18,10 @@ export type Change =
   | { kind: "reassignment" }
   /** A user or its ACLs changed. */
   | { kind: "user"; user: string }
-  /** A segment changed or was dropped. `null` if any segment may have, or the partition was created or deleted. */
+  /**
+   * A segment changed or was dropped. `segment` is `null` if any segment may have changed, or if the partition was
+   * created or deleted.
+   */
   | { kind: "partition"; partition: string; segment: number | null }
   /**
    * The partition or some of its segments were deleted. `null` if several partitions are affected. Emitted after the

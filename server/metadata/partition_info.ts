@@ -13,7 +13,10 @@ import type { LeaderCounts } from "./leader_counts.ts";
 export interface SegmentInfo {
   /** Increases by one with each new segment. It is also the leader epoch. */
   readonly number: number;
-  /** Version of the log. 0 is the leader's original. A compacted log has a higher one, and may merge later segments. */
+  /**
+   * Version of the log. The leader writes generation 0. Compaction writes higher generations, and may merge the
+   * following segments into this one.
+   */
   readonly generation: number;
   readonly leader: number;
   /** The node epoch of the leader. ⛔ No other epoch of that node may write to the segment. */
@@ -37,7 +40,10 @@ export interface SegmentInfo {
   length: number | null;
   /** Payload bytes, or `null` while the segment is open. */
   bytes: number | null;
-  /** Additional bytes of control records. Set only if a rewrite should remove them. See `isMostlyState()`. */
+  /**
+   * Bytes of control records that `bytes` doesn't include. Set only if they are large enough that the segment should be
+   * rewritten without them. See `isMostlyState()`.
+   */
   stateBytes?: number;
   /** Possible data loss: the recovery that sealed the segment may have missed acknowledged messages. */
   mayHaveLost: boolean;
@@ -83,7 +89,10 @@ export interface PartitionInfo {
   readonly topic: TopicInfo;
   /** Copy of the topic's epoch. The name and the epoch together identify the partition. */
   readonly topicEpoch: number;
-  /** Segments and folded ranges, in order. Deleted segments and most empty ones are omitted (see `isUnneeded()`). */
+  /**
+   * The segments, in order. A run of offloaded segments may be a single entry, called a folded range (see `folds.ts`).
+   * Deleted segments and most empty segments are omitted (see `isUnneeded()`).
+   */
   readonly segments: SegmentInfo[];
   /** The log start offset set by DeleteRecords. It may lie inside a segment. See `logStartOffsetOf()`. */
   deleteRecordsOffset: number;
@@ -91,16 +100,16 @@ export interface PartitionInfo {
   producersSegment: number | null;
   /** The last sealed segment that contains a queue snapshot, or `null` if there is none or it was deleted. */
   queuesSegment: number | null;
-  /** The oldest segment with a delay list that the queue snapshot references, or `null`. */
+  /** The oldest segment with a delay list (an index of delayed messages) that the queues still use, or `null`. */
   listsFrom: number | null;
-  /** The shared cursor at the end of the last sealed segment. */
+  /** The offset of the shared cursor, which all `GET` requests advance, at the end of the last sealed segment. */
   cursor: number;
   /** First offset of the oldest transaction that was open at the end of the last sealed segment, or `null`. */
   firstUnstableOffset: number | null;
   /** Sealed segments with aborted transactions, in order. ⛔ Copy on write, because reads hold references to it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
-  /** Number of folds so far. Default: 0. */
+  /** Number of `foldSegments` commands applied to the partition. Default: 0. */
   foldCount?: number;
   /**
    * The requested replica assignment. The first node is the preferred leader. Other nodes substitute for unavailable

@@ -8,7 +8,7 @@
 const STATE_PER_MESSAGE_BYTE = 2;
 /** Bytes of queue state that a sealed segment retains regardless of the ratio. */
 export const STATE_BYTES_RETAINED: number = 64 * 1024;
-/** Bytes of queue state at which an open segment is sealed, if it also exceeds the ratio. */
+/** Bytes of queue state at which an open segment is sealed, if that state also exceeds the maximum ratio. */
 export const OPEN_STATE_BYTES_MAX: number = 32 * 1024 * 1024;
 
 /** The payload size of a segment: `extraBytes` for control records, and `bytes` for everything else. */

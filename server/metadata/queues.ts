@@ -1,5 +1,6 @@
 /**
  * The cluster's queues and their settings. Delivery state is stored in the partition logs (see `features/queues/`).
+ * docs/internals/queue-rules.md defines rule O4.
  *
  * @module
  */
@@ -21,7 +22,7 @@ import { TOPIC_SETTINGS } from "./topic_settings.ts";
 export const TOPIC_QUEUES_MAX = 50;
 /** Maximum number of queues per cluster. The settings for a queue name count as one additional queue. */
 export const CLUSTER_QUEUES_MAX = 20_000;
-/** Maximum total partition count of all queues. Each uses leader memory and log space once it has messages. */
+/** Maximum total partition count of all queues. A partition with messages uses leader memory and log space. */
 export const QUEUE_PARTITIONS_MAX = 150_000;
 
 /** A queue on a topic. Immutable. */
@@ -199,7 +200,7 @@ export class QueueTable {
     const total = shares.total + proposed, used = shares.usedBy(owner) + proposed;
     if (partitions <= (owner === "" ? max - total : capacityIn({ max, total, used }))) return null;
     return `a queue on ${topic} needs ${partitions} partitions, but the cluster's queues use ${total}, ` +
-      `this node's memory allows ${max}, and each user is limited to a fair share: ` +
+      `this node's memory allows ${max}, and no single user may use all of them: ` +
       `delete unused queues, or raise --memory`;
   }
 

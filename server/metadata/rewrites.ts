@@ -33,15 +33,18 @@ export const NEVER_COMPACTED: CompactionInfo = {
   keyless: 0,
 };
 
-/** Number of replicas that a new log needs before the swap. Unresponsive nodes count, as they may have the old logs. */
+/**
+ * Returns the number of replicas that a compacted log needs before it replaces the old logs. Unresponsive nodes count
+ * toward the cluster size, because they may have replicas of the old logs.
+ */
 export function copiesNeeded({ draining, nodes }: MetadataState, topic: TopicInfo): number {
   return majorityOf(Math.min(topic.replicationFactor, nodes.size - draining.size));
 }
 
 /**
- * ⛔ Whether this generation of an existing segment is superseded: it is not the current one and can never become it. A
- * node with stale metadata hasn't seen the generation yet, and retains the log. The decision uses no timeout, because
- * the node that proposes the swap may pause indefinitely.
+ * ⛔ Whether this generation of an existing segment is superseded: it is not the current generation and can never become
+ * current. If local metadata is stale and doesn't have the generation yet, the result is false, so the log is retained.
+ * The decision uses no timeout, because the node that proposes `replaceSegments` may pause indefinitely.
  */
 export function isPassed(
   { compaction }: PartitionInfo,
@@ -103,7 +106,7 @@ function replace(
   const old = at < 0 ? [] : segments.slice(at, at + command.segments.length);
   if (old[0]?.generation === generation) return null; // duplicate
   if (!isCompacted(topic) && !command.keepsMessages) return `${name} is no longer compacted`;
-  // ⛔ The operator deletes the old prefix once it is unreferenced. A delayed command must not reference it again.
+  // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
   if (command.object?.folder.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
@@ -117,7 +120,7 @@ function replace(
   }
   const count = old.reduce((sum, segment) => sum + segment.count!, 0);
   if (count !== command.count) {
-    return `the compacted log has ${command.count} offsets, expected ${count}`;
+    return `the compacted log of ${name} has ${command.count} offsets, expected ${count}`;
   }
   const holders = replicas.filter((id) => state.nodes.has(id));
   if (holders.length < copiesNeeded(state, topic)) {
@@ -129,7 +132,7 @@ function replace(
     return `segment ${queuesSegment} has the only copy of the queue state of ${name}`;
   }
   if (old.some(({ number }) => number === producersSegment)) {
-    // ⛔ The new log has no control records.
+    // ⛔ The compacted log has no control records, so the producer state must have been copied to a later segment.
     if (command.carriedOver < producersSegment!) {
       return `segment ${producersSegment} has the only copy of the producer state of ${name}`;
     }
@@ -180,7 +183,7 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
   if (hasTombstones && cleanedBefore > compaction.cleanedBefore) {
     tombstones.push({ before: cleanedBefore, ms });
   }
-  if (tombstones.length > TOMBSTONE_TIMES_MAX) tombstones.splice(nearestToNext(tombstones), 1);
+  if (tombstones.length > TOMBSTONE_TIMES_MAX) tombstones.splice(indexToDrop(tombstones), 1);
   partition.compaction = {
     ...partition.compaction,
     cleanedBefore: Math.max(cleanedBefore, compaction.cleanedBefore),
@@ -192,8 +195,11 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
   return null;
 }
 
-/** Selects the entry to drop. ⛔ Its tombstones inherit the next entry's time, so they never expire early. */
-function nearestToNext(dates: readonly TombstoneTime[]): number {
+/**
+ * Returns the index of the entry to drop: the one whose time is closest to that of its successor. ⛔ Its tombstones
+ * inherit the successor's later time, so they never expire early.
+ */
+function indexToDrop(dates: readonly TombstoneTime[]): number {
   const distances = dates.slice(1).map(({ ms }, i) => ms - dates[i]!.ms);
   return distances.indexOf(Math.min(...distances));
 }

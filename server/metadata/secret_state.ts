@@ -32,11 +32,12 @@ export function applyRotation(
   changes: Change[],
 ): string | null {
   if (generation <= state.secret.generation) return null;
-  // ⛔ The recipients must be exactly the members. An omitted member could never reconnect; a removed node must not.
+  // ⛔ The recipients must be exactly the members. An omitted member could never reconnect, and a removed node must not
+  // learn the new secret.
   const members = [...state.nodes.values()].map(({ publicKey }) => publicKey);
   const isForMembers = members.join() === recipients.join();
   if (generation !== state.secret.generation + 1 || !isForMembers) {
-    return "a node joined, left or restarted during the rotation: retry";
+    return "the cluster's nodes changed during the rotation of the cluster secret: retry";
   }
   state.secret = { generation, rotation: rotation.slice(), isDue: false };
   changes.push({ kind: "secret" });

@@ -15,7 +15,7 @@ export function openSegmentOf(partition: PartitionInfo): SegmentInfo {
   return last;
 }
 
-/** Returns the segment with this number, unless it doesn't exist or is folded. */
+/** Returns the segment with this number, unless it doesn't exist or is part of a folded range (see `folds.ts`). */
 export function segmentOf(partition: PartitionInfo, number: number): SegmentInfo | undefined {
   const segment = partition.segments[indexFrom(partition, number)];
   return segment?.number === number && segment.manifest === undefined ? segment : undefined;
@@ -55,7 +55,7 @@ export function logStartOffsetOf(partition: PartitionInfo): number {
 }
 
 /**
- * Returns the segment or the folded range that contains the offset. Future offsets belong to the open one.
+ * Returns the segment or the folded range that contains the offset. Future offsets belong to the open segment.
  *
  * @throws {TrimmedError} if the offset is below the log start offset.
  */

@@ -17,7 +17,7 @@ export const SEGMENT_NUMBER_MAX: number = INT32_MAX;
 export const WRITABLE_SEGMENT_NUMBER_MAX = 2_000_000_000;
 
 /** @throws {RejectedError} if the segment's number is too high for new messages. */
-export function mustBeWritable(partition: string, segment: number): void {
+export function requireWritable(partition: string, segment: number): void {
   if (segment <= WRITABLE_SEGMENT_NUMBER_MAX) return;
   throw new RejectedError(
     `${partition} has exhausted its ${WRITABLE_SEGMENT_NUMBER_MAX} segment numbers and is read-only: ` +

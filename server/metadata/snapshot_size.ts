@@ -16,8 +16,8 @@ export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;
 export const METADATA_SOFT_LIMIT_BYTES: number = MAX_SNAPSHOT_BYTES * 3 / 4;
 
 /**
- * Estimates the snapshot size from the partition and segment counts. The size of the last snapshot is not usable: for a
- * large state it can be weeks old, so it doesn't reflect deleted topics.
+ * Estimates the snapshot size from the partition and segment counts. The size of the last snapshot is not a substitute:
+ * with a large state, that snapshot can be weeks old and still include topics that have since been deleted.
  */
 export function estimatedSnapshotBytes({ partitions }: Pick<MetadataState, "partitions">): number {
   let bytes = BYTES.partition * partitions.size;

@@ -1,5 +1,6 @@
 /**
  * The metadata state, a deterministic function of its commands (see docs/internals/metadata.md). No clock and no I/O.
+ * docs/internals/tiered-storage.md defines rule F2.
  *
  * @module
  */
@@ -52,7 +53,7 @@ export * from "./segment_lookup.ts";
 
 /**
  * Maximum number of partitions in a cluster. A node that leads all of them must be able to start with 1 GiB of memory.
- * Each uses 4 to 8 KB on its leader; the upper value applies to single-partition topics.
+ * A partition uses 4 to 8 KB on its leader; the upper value applies to single-partition topics.
  */
 export const CLUSTER_PARTITIONS_MAX = 75_000;
 /** Maximum number of deleted topics that are tracked by name. */
@@ -72,8 +73,8 @@ export class MetadataState {
   /** Incarnations of removed nodes. They can't register again. */
   readonly removed: Set<string> = new Set();
   /**
-   * The largest size that the cluster has had, unless an operator has overridden it since. Status reports count missing
-   * replicas against this size, so that losing nodes doesn't lower the target. A restore preserves it.
+   * The largest node count that the cluster has had, unless an operator has overridden it. Status reports count missing
+   * replicas against this value, so that losing nodes doesn't lower the target. A restore preserves the value.
    */
   expectedNodes = 0;
   readonly topics: Map<string, TopicInfo> = new Map();
@@ -365,7 +366,7 @@ export class MetadataState {
     segment.timestampMsMax = command.timestampMsMax;
     if (command.hasProducers) recordProducers(partition, command, segment.baseOffset);
     const isDropped = command.hasQueues && recordQueues(partition, command);
-    // The seal may have lost messages below `deleteRecordsOffset`. New messages at those offsets must be readable.
+    // A seal with data loss may end below `deleteRecordsOffset`. Lower that offset, so that new messages are readable.
     const baseOffset = segment.baseOffset + command.count;
     partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
     partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));
@@ -421,8 +422,8 @@ export class MetadataState {
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
     const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
     if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
-    // ⛔ A client's request must not delete the producer state, or a retried batch would be stored twice. The same
-    // applies to queue state. The leader's own command (`firstOffset` 0) may delete both, because the leader first
+    // ⛔ A client's request must not delete the producer state, or a retried batch would be stored twice. It must not
+    // delete queue state either. The leader's own command (`firstOffset` 0) may delete both, because the leader first
     // copies them to the open segment.
     const { producersSegment, queuesSegment } = partition;
     const known = firstOffset > 0
@@ -456,7 +457,7 @@ export class MetadataState {
     topic.settings = mergeSettings(topic.settings, { before, wanted });
     const changed = [topic, ...inheritBackupSetting(this, topic)];
     for (const { index, name, segments } of changed.flatMap(({ partitions }) => partitions)) {
-      // Offloaded segments may now need to be rehydrated.
+      // The new settings may require local replicas of offloaded segments, so report those partitions as changed.
       if (index > 0 && !segments.some(isOffloaded)) continue;
       changes.push({ kind: "partition", partition: name, segment: null });
     }
@@ -513,7 +514,7 @@ export class MetadataState {
     if (!this.nodes.has(id)) return `node ${id} is not in the cluster`;
     const others = [...this.nodes.keys()].filter((other) => !this.draining.has(other));
     if (others.length === 1 && others[0] === id) {
-      return `node ${id} is the last node, so its data cannot be moved`;
+      return `cannot remove node ${id}: it is the last node, so its data cannot be moved`;
     }
     this.draining.add(id);
     changes.push({ kind: "node", id });
@@ -623,7 +624,10 @@ function recordProducers(
   }];
 }
 
-/** Records the seal of a segment with queue state, and drops superseded empty segments. Returns whether it did. */
+/**
+ * Records the seal of a segment with queue state, and drops the empty segments whose queue state it supersedes. Returns
+ * whether any segment was dropped.
+ */
 function recordQueues(
   partition: PartitionInfo,
   { listsFrom, segment }: CommandOf<"sealSegment">,
@@ -632,7 +636,7 @@ function recordQueues(
   const from = indexFrom(partition, partition.listsFrom ?? partition.queuesSegment ?? segment);
   partition.queuesSegment = segment;
   partition.listsFrom = listsFrom;
-  // ⛔ An empty segment is retained while one of its delay lists may be in use.
+  // ⛔ An empty segment is retained while one of its delay lists (indexes of delayed messages) may be in use.
   for (let index = indexFrom(partition, listsFrom ?? segment) - 1; index >= from; index--) {
     if (isUnneeded(partition, segments[index]!)) segments.splice(index, 1);
   }

@@ -85,7 +85,7 @@ export function applyStored(
   command: CommandOf<"storeSegments" | "offloadSegments">,
   changes: Change[],
 ): string | null {
-  // ⛔ The operator deletes the old prefix once it is unreferenced. A delayed command must not reference it again.
+  // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
   if (command.folder?.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
@@ -131,7 +131,8 @@ function store(
 }
 
 function release(partition: PartitionInfo, segment: SegmentInfo, folder: string): boolean {
-  // ⛔ Since the proposal, a sweep may have found the object missing, or a user may have removed the local retention.
+  // ⛔ Since the proposal, bucket garbage collection may have found that the object is missing, or a user may have
+  // removed the topic's local retention limit.
   if (segment.stored !== folder || localRetentionOf(partition.topic) === null) return false;
   if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;

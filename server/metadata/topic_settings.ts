@@ -141,7 +141,8 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "segment.ms",
     type: DURATION,
     default: 7 * 24 * HOUR_MS,
-    description: "Time after its first message at which a segment is sealed.",
+    description:
+      "Maximum age of an open segment. The default applies only to compacted or backed-up topics.",
     nodeDefault: "log.roll.ms",
   },
   maxMessageBytes: {
@@ -175,7 +176,8 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "cleanup.policy",
     type: CLEANUP_POLICY,
     default: "delete",
-    description: "delete applies the retention limits; compact keeps the latest value of each key.",
+    description:
+      "The policy delete applies the retention limits, and compact retains the latest value of each key.",
     nodeDefault: "log.cleanup.policy",
   },
   deleteRetentionMs: {

@@ -46,7 +46,7 @@ export class UserTable {
   readonly acls: Map<string, readonly AclBinding[]> = new Map();
   /** The most recently assigned {@link UserInfo.version}. */
   lastVersion = 0;
-  /** Private to the nodes. They derive a consistent fake salt from it for unknown users. */
+  /** Random bytes that only the nodes have. They derive a stable fake SCRAM salt from it for each unknown user. */
   secret: Uint8Array = new Uint8Array(0);
 
   /** Total number of ACLs. */
@@ -75,7 +75,8 @@ export class UserTable {
     }
     if (!isUserName(name)) return `${USER_NAME_RULE}, and must not be "${ANONYMOUS}"`;
     if (known === undefined && this.byName.size >= USERS_MAX) {
-      return `the limit of ${USERS_MAX} users is reached: remove unused users`;
+      return `cannot create user ${name} because the cluster has reached its limit of ${USERS_MAX} users: ` +
+        "remove unused users";
     }
     if (this.secret.length === 0) this.secret = secret;
     const isNew = known === undefined || credentials !== null;
@@ -101,7 +102,7 @@ export class UserTable {
 
   #change({ add, remove, user }: CommandOf<"alterAcls">): string | null {
     if (user !== ANONYMOUS && !isUserName(user)) return USER_NAME_RULE;
-    if (!add.every(isPossible)) {
+    if (!add.every(isValidAcl)) {
       return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }
     const before = this.acls.get(user) ?? [];
@@ -118,7 +119,7 @@ export class UserTable {
   }
 }
 
-function isPossible({ isPrefix, name, resource }: AclBinding): boolean {
+function isValidAcl({ isPrefix, name, resource }: AclBinding): boolean {
   if (resource === "cluster") return name === "" && !isPrefix;
   return name.length <= RESOURCE_CHARS_MAX && (name !== "" || isPrefix);
 }

@@ -32,8 +32,14 @@ export class MetricRegistry {
   readonly #limits: Limit[] = [];
   readonly #groups: MetricGroup[] = [
     defineRowMetrics({ rows: () => this.limits(), labels: ["limit"] }, {
-      walrus_limit_used: gauge("Current usage of a limit, in its unit.", ({ used }) => used),
-      walrus_limit_max: gauge("Maximum of a limit, in its unit.", ({ max }) => max),
+      walrus_limit_used: gauge(
+        "Current usage of the resource named by the limit label, in bytes or as a count.",
+        ({ used }) => used,
+      ),
+      walrus_limit_max: gauge(
+        "Maximum allowed usage of the resource named by the limit label, in bytes or as a count.",
+        ({ max }) => max,
+      ),
     }),
   ];
 

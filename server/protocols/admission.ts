@@ -1,15 +1,16 @@
 /**
  * Memory admission control for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
- * memory accounting of their own. A request passes these steps:
+ * memory accounting of their own. docs/internals/memory.md defines the pools and rule Y2. A request passes these steps:
  *
- * | step | memory share | reserves |
- * | ---- | ------------ | -------- |
+ * | step | memory pool | reserves |
+ * | ---- | ----------- | -------- |
  * | its body is read (large_request.ts) | `largeRequests` | the body's size |
  * | {@link Admission.begin} | `requestState` | an estimate for each partition and item that it may touch |
  * | its handler calls {@link Admission.broker} | `largeMessages` | a message above 1 MiB, decompressed |
- * | {@link Admission.respond} | the previous two | the actual size, until the client has read the response |
+ * | {@link Admission.respond} | `requestState` or `largeMessages` | the response's size, until the client has read it |
  *
- * ⛔ Y2: a request acquires the shares only in this order, and never waits for one that it holds. This prevents deadlock.
+ * ⛔ Y2: to prevent deadlock, a request reserves from the pools only in this order, and never waits for a pool in which
+ * it already holds a reservation.
  *
  * @module
  */
@@ -31,7 +32,7 @@ import type { AcceptedClient } from "./session.ts";
 export const PARTITION_STATE_BYTES = 512;
 /** State and responses up to this size need no reservation, in bytes. The connection limit bounds their total. */
 const UNRESERVED_BYTES_MAX = 64 * 1024;
-/** Maximum fraction of `requestState` per estimate. Without it, a large request would wait for all others to finish. */
+/** Maximum fraction of `requestState` per estimate. Otherwise a large request would wait for all others. */
 const ESTIMATE_FRACTION_MAX = 1 / 2;
 /** Maximum time that a request waits for memory, in milliseconds. It matches Kafka's default request timeout. */
 export const ADMISSION_TIMEOUT_MS = 30_000;

@@ -6,6 +6,7 @@
  *
  * A user over quota is throttled before its next request. Responses are never delayed. Kafka clients receive the
  * throttle time in the response (KIP-219) and back off. Other clients see higher latency and TCP backpressure.
+ * docs/internals/quotas.md defines rule L3.
  *
  * @module
  */
@@ -21,7 +22,7 @@ import {
 import { type Holder, type MemoryPool, type Reservation, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 
-/** Maximum size of one socket write, in bytes. The listener closes a client that completes none between two sweeps. */
+/** Maximum size of one socket write, in bytes. A client that completes no write between two stall checks is closed. */
 export const WRITE_CHUNK_BYTES = 1024 * 1024;
 /** Time allowed for handling a request, in milliseconds. After it, a request that holds memory counts as stalled. */
 const HANDLING_MS_MAX = 8000;

@@ -41,7 +41,7 @@ import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./
 
 /** Maximum number of connections, if the memory budget allows it. Further connections get an error and are closed. */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
-/** Maximum fraction of the `connections` memory share for idle sessions. The remainder is for retained buffers. */
+/** Maximum fraction of the `connections` memory budget for idle sessions. The remainder is for retained buffers. */
 const IDLE_FRACTION_MAX = 3 / 4;
 /**
  * Interval of the stall check, in milliseconds. A client with an incomplete frame or unread responses is disconnected
@@ -61,7 +61,7 @@ const REPEATED_LINE_MS = 60_000;
 /** Maximum number of such lines per interval, across all hosts. */
 const REPEATED_LINES_MAX = 20;
 
-const EVICTED = "the client stalled while other clients were waiting for its memory: " +
+const EVICTED = "the client stalled while holding request memory that other clients needed: " +
   "check the client's network, or raise --memory";
 
 /** Dependencies of {@link ClientListener}. */
@@ -156,7 +156,7 @@ export class ClientListener {
     return [
       defineRowMetrics({ rows, labels: ["protocol"] }, {
         walrus_client_connections: gauge(
-          "Number of open client connections. The protocol is unknown until the first bytes arrive.",
+          'Number of open client connections. Labeled protocol="unknown" until a client sends data.',
           ({ count }) => count,
         ),
       }),
@@ -234,7 +234,7 @@ export class ClientListener {
     // HTTP authenticates each request. Count connections only when the user changes, because counting is expensive.
     let counted: string | null = null;
     const onLogIn = () => {
-      if (access.user !== counted) this.#mustHaveCapacityFor(access.user);
+      if (access.user !== counted) this.#requireCapacityFor(access.user);
       counted = access.user;
       keepOpen();
     };
@@ -287,12 +287,15 @@ export class ClientListener {
     this.#armCheck();
   }
 
-  /** @throws {UnavailableError} if the user exceeds its connection quota or fair share on this node. */
-  #mustHaveCapacityFor(user: string | null): void {
+  /**
+   * @throws {UnavailableError} if the user exceeds its connection quota on this node. A user without a quota is limited
+   * to a fair share of the node's connections.
+   */
+  #requireCapacityFor(user: string | null): void {
     if (user === null) return;
     const quota = this.#parts.quotas.connectionsMax(user);
     const all = { max: CLIENT_CONNECTIONS_MAX, total: this.#sessions.size };
-    // The fair share doesn't apply to the cluster's owners, whose names start with `@`.
+    // The fair share doesn't apply to the cluster password and the owner token, whose principals start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
     const count = [...this.#sessions.values()].filter((session) => session.user() === user).length;
@@ -301,7 +304,7 @@ export class ClientListener {
     // Log it, because Kafka clients don't receive the reason and simply reconnect.
     this.#log("warn", "user exceeded its connection quota", { user, quota: countMax });
     throw new UnavailableError(
-      `user ${user} has reached its connection quota or fair share on this node: ${countMax}`,
+      `user ${user} has reached its limit of ${countMax} connections on this node`,
     );
   }
 
@@ -400,7 +403,7 @@ export class ClientListener {
     });
   }
 
-  /** Returns the bytes in session buffers that no other memory share accounts for. */
+  /** Returns the bytes in session buffers that no other memory pool accounts for. */
   #unreservedBytes(): number {
     const { memory, responses } = this.#budgets, state = memory.pool("requestState");
     let bytes = Math.max(0, state.usedBytes - state.capacityBytes);

@@ -81,8 +81,8 @@ Deno.test("ClientListener logs plaintext clients and unreportable client errors 
   clients.start();
   await clock.runFor(120_000);
   assert.deepEqual(lines.sort(), [
-    ...Array(2).fill("a client doesn't use TLS, which this port requires"),
-    ...Array(2).fill("a client was disconnected"),
+    ...Array(2).fill("disconnected a client"),
+    ...Array(2).fill("rejected a plaintext connection on a TLS port"),
   ]);
   clients.close();
 });
@@ -108,7 +108,7 @@ Deno.test("ClientListener rejects a connection above the limit with `unavailable
   clients.start();
   await clock.runFor(1);
   assert.deepEqual(rejected.map(({ responses }) => responses.length), [1, 1]);
-  assert.deepEqual(lines, ["this node refuses clients: it serves as many as it can"]);
+  assert.deepEqual(lines, ["connection limit reached; rejecting new clients"]);
   // This error makes a client switch to another node, where a tail then resumes.
   assert.match(last.responses[0]!, /^ERR unavailable: /);
   assert.ok(last.isClosed);
@@ -276,7 +276,7 @@ Deno.test("ClientListener rejects a login that exceeds the user's connection quo
     "OK",
     "ERR unavailable:",
   ]);
-  assert.deepEqual(lines, ["a user wants more connections than its quota"]);
+  assert.deepEqual(lines, ["user exceeded its connection quota"]);
   quotas.connectionsMax = () => assert.fail("the connections of a user are counted again");
   clients[0]!.requests("AUTH alice");
   await clock.runFor(1);
@@ -309,7 +309,10 @@ Deno.test("ClientListener reserves a fair share of connections for other users",
   ann.requests("AUTH ann");
   await clock.runFor(1);
   assert.deepEqual(bob.responses, ["OK"]);
-  assert.match(ann.responses[0]!, /^ERR unavailable: user ann has as many connections/);
+  assert.match(
+    ann.responses[0]!,
+    /^ERR unavailable: user ann has reached its limit of \d+ connections/,
+  );
   listening.close();
 });
 

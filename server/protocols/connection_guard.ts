@@ -1,8 +1,8 @@
 /**
  * Confines an exception to the client connection that caused it.
  *
- * An exception in a timer, an event listener or an unawaited promise terminates the process. ⛔ Sessions must run all
- * such code through their guard. A lint rule enforces this (`tests/lint_rules/request_rules.ts`).
+ * An exception in a timer, an event listener or an unawaited promise terminates the process. ⛔ Sessions must therefore
+ * wrap these callbacks and promises with their guard. A lint rule enforces this (`tests/lint_rules/request_rules.ts`).
  *
  * @module
  */
@@ -13,13 +13,13 @@ import { isBug } from "../common/mod.ts";
 /** Dependencies of {@link ConnectionGuard}. */
 export interface ConnectionGuardParts {
   readonly clock: Clock;
-  /** Logs an error, and reports it if it is a bug. */
+  /** Logs an error. Unexpected errors are also reported as bugs. */
   readonly report: (error: unknown) => void;
   /** Closes the connection. */
   readonly close: () => void;
 }
 
-/** Catches the asynchronous errors of one connection. It is also the connection's clock, so all timers are guarded. */
+/** Catches the asynchronous errors of one connection. It implements `Clock`, so that it also wraps timer callbacks. */
 export class ConnectionGuard implements Clock {
   readonly #parts: ConnectionGuardParts;
 

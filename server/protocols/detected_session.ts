@@ -10,10 +10,10 @@ import { ResponseWriter } from "../../client/wire/mod.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
 import { type AcceptedClient, DisconnectError, type OpenSession, type Session } from "./session.ts";
 
-/** Size of the first read, in bytes. Most first requests fit, and a connection that sends nothing uses no more. */
+/** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
 const FIRST_READ_BYTES = 256;
 /**
- * Size of the first read while the node is not serving. It is enough to detect the protocol, but less than any request.
+ * Size of the first read while the node is not serving. It is enough to detect the protocol, but leaves bytes unread.
  * ⛔ Closing a socket with unread bytes resets the connection, which makes Kafka clients try another node. After a clean
  * close, franz-go and KafkaJS assume a configuration error and drop their messages.
  */
@@ -24,7 +24,7 @@ const NOT_SERVING_READ_BYTES = 6;
  */
 export const AMBIGUOUS_MS = 2000;
 
-/** A TLS client would hang on a plaintext port. The reason can only be logged, not sent. */
+/** The log message for a TLS client on a plaintext port. The client cannot parse a response, so none is sent. */
 const NO_SESSIONS = "TLS handshake on a plaintext port: start the node with --tls-cert and " +
   "--tls-key, or disable TLS in the client";
 

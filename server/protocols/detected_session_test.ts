@@ -92,7 +92,7 @@ Deno.test("DetectedSession waits two seconds to distinguish a Kafka request from
   const late = detected();
   late.connection.send(KAFKA_REQUEST.subarray(0, 4));
   await late.clock.runFor(AMBIGUOUS_MS + 1);
-  assert.match(late.connection.responses[0]!, /^ERR a frame of more than 1000 bytes/);
+  assert.match(late.connection.responses[0]!, /^ERR frame exceeds 1000 bytes/);
   assert.ok(late.connection.isClosed);
   assert.deepEqual(late.opened, []);
 });

@@ -7,7 +7,8 @@ import { LargeRequest } from "./mod.ts";
 
 const POOL_BYTES = 1e8;
 const UNLIMITED = { awaitQuota: () => Promise.resolve(), connection: idleConnection() };
-const budgetsWith = (largeRequests: MemoryPool) => testBudgets(new RealClock(), { largeRequests });
+// With a real clock, a slow host would exhaust the scheduler's time slice, and `begin()` would yield.
+const budgetsWith = (largeRequests: MemoryPool) => testBudgets(new SimClock(), { largeRequests });
 
 Deno.test("LargeRequest waits until other large requests are handled, but doesn't block small ones", async () => {
   const pool = new MemoryPool(POOL_BYTES, new RealClock());
@@ -16,7 +17,7 @@ Deno.test("LargeRequest waits until other large requests are handled, but doesn'
     new LargeRequest(budgetsWith(pool), UNLIMITED),
   ];
   await first.begin(2 * POOL_BYTES, 0);
-  assert.equal(first.begin(2 * POOL_BYTES, 0), undefined, "it has its room");
+  assert.equal(first.begin(2 * POOL_BYTES, 0), undefined, "its memory is already reserved");
   assert.equal(second.begin(1000, 0), undefined);
   assert.equal(second.arrived(), null);
   let isIn = false;
@@ -27,7 +28,7 @@ Deno.test("LargeRequest waits until other large requests are handled, but doesn'
   onHandled();
   await waiting;
   second.arrived()!();
-  assert.equal(pool.usedBytes, 0, "all room is back");
+  assert.equal(pool.usedBytes, 0, "all memory is released");
 });
 
 Deno.test("LargeRequest reserves no memory while its user is over quota", async () => {

@@ -61,7 +61,7 @@ export interface SessionBudgets {
   largeRequests: MemoryPool;
   /** Returns the number of partitions in a topic, or in the cluster if `topic` is `null`. */
   partitionCount: (topic: string | null) => number;
-  /** Call it when unsent responses exceed their memory share. The listener may then disconnect clients. */
+  /** Call it when unsent responses exceed their memory budget. The listener may then disconnect clients. */
   onOverBudget: () => void;
   turns: Scheduler;
   /** Serializes status reports to JSON, once for all concurrent requests. */
@@ -90,7 +90,7 @@ export interface AcceptedClient {
   openAccess: (forwardedFor?: string | null) => Access;
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs: (responseBytes: number) => number;
-  /** Resolves when the user is within its quota. Reads are throttled without this call. */
+  /** Resolves when the user is within its quota. Reads are throttled even if a session never calls this. */
   awaitQuota: () => Promise<void>;
   /** See `ClientConnection.letPass()`. */
   letPass: () => void;

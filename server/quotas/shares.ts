@@ -11,7 +11,7 @@
 /** Maximum ratio of a user's usage to the free capacity. */
 const PER_FREE = 2;
 
-/** Tracks each owner's usage of one resource, such as partitions. It is pure, because metadata also uses it. */
+/** Tracks each owner's usage of one resource, such as partitions. It does no I/O, so the metadata state can use it. */
 export class Shares {
   /** The limit for all owners combined. */
   readonly max: number;

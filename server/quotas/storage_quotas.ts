@@ -1,5 +1,6 @@
 /**
- * Charges the bytes that requests make the cluster store to their user's quota (docs/internals/quotas.md).
+ * Charges the internal state that a request writes, such as committed offsets, to the quota of the requesting user
+ * (docs/internals/quotas.md).
  *
  * The node that stores the bytes charges them and notifies the other nodes. So all nodes have about the same balance
  * for a user, and each throttles the user's calls while that balance is negative.
@@ -18,8 +19,8 @@ export const ENTRY_OVERHEAD_BYTES = 80;
 /** Interval at which charges are broadcast to the other nodes, in milliseconds. */
 const BROADCAST_MS = 10;
 /**
- * Bytes that a call reserves while it runs, because it is charged later. Otherwise all of a user's connections would be
- * admitted at once while the balance is still positive.
+ * Bytes that a call reserves while it runs, because its actual cost is charged later. Without a reservation, calls on
+ * all of a user's connections would be admitted at once while the balance is still positive.
  */
 const RESERVED_BYTES = 8192;
 /** Maximum duration of a reservation, in milliseconds. A long poll releases it early. */
@@ -105,7 +106,7 @@ export class StorageQuotas {
     return this.#parts.rateOf(user) !== null;
   }
 
-  /** Charges bytes that this node appends for the user, once for all replicas. Call it in the turn of the append. */
+  /** Charges bytes that this node appends for the user, once for all replicas. Call it when the append starts. */
   charge(user: string, name: AccountName, bytes: number): void {
     const account = this.#accountOf(user, name);
     if (account === null || bytes <= 0) return;
@@ -130,7 +131,7 @@ export class StorageQuotas {
 
   /**
    * Admits a background writer. Resolves when the user may store more or the node stops, and returns `undefined` if no
-   * wait is needed. Waiters resume in order, one per event loop turn, and must charge in that turn.
+   * wait is needed. Waiters resume in order, one per event loop turn, and must charge before their next `await`.
    */
   admit(user: string, name: AccountName, priority: Priority = "start"): Promise<void> | undefined {
     return this.#accountOf(user, name)?.enter(priority, Infinity)?.then(() => {});

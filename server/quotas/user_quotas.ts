@@ -1,5 +1,6 @@
 /**
- * Per-user network quotas on one node.
+ * Per-user network quotas on one node. Lookups, the requests with which clients find partition leaders, have a separate
+ * limit, so that a throttled user can still follow a failover.
  *
  * @module
  */

@@ -72,7 +72,8 @@ function checkMessages(batch: Uint8Array): void {
   const reader = new BatchReader(batch);
   for (let index = 0; reader.next(); index++) {
     if (reader.offsetDelta === index) continue;
-    const text = `Record ${index} of the batch has offset delta ${reader.offsetDelta}.`;
+    const text =
+      `Record ${index} of the batch has offset delta ${reader.offsetDelta}, expected ${index}.`;
     throw new RecordBatchError("INVALID_RECORD", text, [index]);
   }
 }

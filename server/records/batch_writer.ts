@@ -13,8 +13,8 @@ import {
   BATCH_HEADER_BYTES,
   type BatchProducer,
   encodeBatchHeader,
-  mustBeWithinHeaderLimits,
   NO_PRODUCER,
+  validateHeaderCount,
 } from "./record_batch.ts";
 
 const ENCODER = new TextEncoder();
@@ -66,7 +66,7 @@ export class BatchWriter {
   ): void {
     const headers = fields.length / 2 - 1;
     this.#headers += headers;
-    mustBeWithinHeaderLimits({ message: this.#count, headers, allHeaders: this.#headers });
+    validateHeaderCount({ message: this.#count, headers, allHeaders: this.#headers });
     let bodyBytes = signedBytes(headers);
     for (const field of fields) bodyBytes += fieldBytes(field);
     this.#begin(place, bodyBytes);

@@ -45,8 +45,8 @@ Deno.test("decompressRecords() rejects millions of tiny blocks", () => {
     new Uint8Array(5 * count + 4),
   ]);
   for (let at = 7; at < lz4.length - 4; at += 5) lz4.set([1, 0, 0, 0x80], at);
-  assert.throws(() => decompressRecords("snappy", snappy), /More than 65536 blocks/);
-  assert.throws(() => decompressRecords("lz4", lz4), /More than 65536 blocks/);
+  assert.throws(() => decompressRecords("snappy", snappy), /more than 65536 blocks/);
+  assert.throws(() => decompressRecords("lz4", lz4), /more than 65536 blocks/);
 });
 
 const BOMB_BYTES = 4 * 1024 * 1024;

@@ -6,7 +6,7 @@
  */
 
 import { RecordReader } from "../../storage/mod.ts";
-import { decompressedLz4BytesMax, mustHaveIndependentBlocks } from "./lz4_frame.ts";
+import { decompressedLz4BytesMax, requireIndependentBlocks } from "./lz4_frame.ts";
 import { BATCH_HEADER_BYTES, type Codec, codecOf } from "./record_batch.ts";
 import { decompressedSnappyBytes } from "./snappy.ts";
 
@@ -43,7 +43,7 @@ export function decompressedBytesMaxOf(codec: Codec, compressed: Uint8Array): nu
     case "snappy":
       return decompressedSnappyBytes(compressed);
     case "lz4":
-      mustHaveIndependentBlocks(compressed);
+      requireIndependentBlocks(compressed);
       return decompressedLz4BytesMax(compressed);
     case "zstd":
       return zstdBytesMax(compressed);

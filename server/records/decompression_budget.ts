@@ -2,8 +2,8 @@
  * A node-wide CPU budget for decompressing and parsing batches. A few kilobytes may decompress to megabytes, and one
  * request may cover thousands of such batches, which would block the event loop.
  *
- * The work is charged to the scheduler lane `decompress`. When the turn's budget is spent, a caller returns a partial
- * result or waits for `next()`. So the limits apply to the decompressed size of a batch, for all protocols and nodes.
+ * The work is charged to the scheduler lane `decompress`. When the budget of the current event loop turn is spent, a
+ * caller returns a partial result or waits for `next()`. The cost of a batch is based on its decompressed size.
  *
  * @module
  */
@@ -17,7 +17,7 @@ export const ELEMENT_BYTES = 64;
 const BYTES_PER_MS = 1024 * 1024;
 /** Work of at most this many bytes isn't queued behind larger work. */
 const SMALL_BYTES_MAX = 128 * 1024;
-/** After a batch of this size, the next one waits while memory is low, because readers copy it several times. */
+/** After a batch of this size, the next batch waits while memory is low, because readers copy a batch several times. */
 const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
 /** ⛔ Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is unbounded. */

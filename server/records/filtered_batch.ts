@@ -11,7 +11,12 @@ import { putSigned, signedBytes } from "../../client/wire/varint.ts";
 import type { Crc32c } from "../../storage/mod.ts";
 import { assertLocal } from "../../world/mod.ts";
 import { compressRecords } from "./codecs.ts";
-import { BATCH_HEADER_BYTES, decodeBatchHeader, finishBatch, makePlain } from "./record_batch.ts";
+import {
+  BATCH_HEADER_BYTES,
+  clearProducerFields,
+  decodeBatchHeader,
+  finishBatch,
+} from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
 
 /** The result of filtering a batch. */
@@ -64,7 +69,7 @@ export function filterBatch(
   const bytes = new Uint8Array(BATCH_HEADER_BYTES + records.length);
   bytes.set(batch.subarray(0, BATCH_HEADER_BYTES));
   bytes.set(records, BATCH_HEADER_BYTES);
-  makePlain(bytes);
+  clearProducerFields(bytes);
   const lastOffsetDelta = end - start - 1;
   finishBatch(
     bytes,
@@ -78,7 +83,7 @@ export function filterBatch(
 export function plainBatch(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   const header = decodeBatchHeader(batch);
   if (header.producerId < 0n && !header.isTransactional) return batch;
-  makePlain(batch);
+  clearProducerFields(batch);
   finishBatch(batch, { ...header, at: 0, end: batch.length }, crc32c);
   return batch;
 }

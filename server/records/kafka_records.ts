@@ -30,11 +30,12 @@ export interface KafkaRecords {
   /** Non-empty slices that contain complete batches. */
   readonly records: Uint8Array[];
   /**
-   * One entry per abort marker or aborted batch in `records`. ⛔ Each starts at that batch. KafkaJS consumes one entry
-   * per message, so with earlier offsets it would pass a marker before its entry and drop committed messages.
+   * One entry per abort marker or aborted batch in `records`. ⛔ Each entry's `firstOffset` is the offset of that batch.
+   * KafkaJS consumes one entry per message. With earlier offsets, it would reach a marker before the marker's entry,
+   * and drop committed messages.
    */
   readonly aborted: AbortedTransaction[];
-  /** Whether all batches were aborted. The last one is then included, because a client can't advance without one. */
+  /** Whether all batches were aborted. The last batch is then included, because a client needs a batch to advance. */
   readonly isHidden: boolean;
 }
 

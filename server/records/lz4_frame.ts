@@ -62,7 +62,7 @@ interface Block {
 }
 
 /** Rejects a frame with dependent blocks, which Kafka's Java client can't decompress. */
-export function mustHaveIndependentBlocks(compressed: Uint8Array): void {
+export function requireIndependentBlocks(compressed: Uint8Array): void {
   if (compressed.length < HEADER_BYTES || (compressed[FLAGS_AT]! & IS_INDEPENDENT) === 0) {
     throw new MalformedError(
       "Dependent LZ4 blocks are not supported. Upgrade the client.",
@@ -77,7 +77,7 @@ export function decompressedLz4BytesMax(compressed: Uint8Array): number {
 
 /** Decompresses a frame. @throws {Error} if it is corrupt or the result exceeds `bytesMax`. */
 export function decompressLz4Frame(compressed: Uint8Array, bytesMax: number): Uint8Array {
-  mustHaveIndependentBlocks(compressed);
+  requireIndependentBlocks(compressed);
   const blocks = blocksOf(compressed);
   const most = blocks.reduce((sum, block) => sum + block.bytesMax, 0);
   const decompressed = new Uint8Array(Math.min(most, bytesMax));
@@ -130,9 +130,13 @@ function blocksOf(compressed: Uint8Array): Block[] {
     const start = at + LENGTH_BYTES;
     const end = start + (isPlain ? word - IS_PLAIN : word);
     if (end > compressed.length) {
-      throw new MalformedError(`Truncated block: it ends at byte ${end}.`);
+      throw new MalformedError(
+        `Truncated LZ4 block: it ends at byte ${end} of ${compressed.length}.`,
+      );
     }
-    if (blocks.length === BLOCKS_MAX) throw new MalformedError(`More than ${BLOCKS_MAX} blocks.`);
+    if (blocks.length === BLOCKS_MAX) {
+      throw new MalformedError(`The LZ4 frame has more than ${BLOCKS_MAX} blocks.`);
+    }
     const bytes = compressed.subarray(start, end);
     const most = isPlain ? bytes.length : Math.min(bytes.length * RATIO_MAX, blockBytesMax);
     blocks.push({ bytes, isPlain, bytesMax: most });

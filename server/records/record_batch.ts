@@ -54,7 +54,10 @@ const PRODUCER_ID_AT = 43;
 const RECORD_COUNT_AT = 57;
 /** Minimum size of a record: seven one-byte fields. */
 const RECORD_BYTES_MIN = 7;
-/** ⛔ Maximum headers per message. A decoded header is many times its encoded size, so request size is no bound. */
+/**
+ * ⛔ Maximum number of headers per message. A decoded header uses many times its encoded size, so the request size
+ * limit alone does not bound the memory.
+ */
 const HEADERS_MAX = 10_000;
 /**
  * Maximum number of headers per batch. ⛔ A few kilobytes can decompress to millions of headers. A producer that fills
@@ -63,8 +66,9 @@ const HEADERS_MAX = 10_000;
 const BATCH_HEADERS_MAX = 1_000_000;
 
 /**
- * The producer epoch of the batches that queues write: dead letters and redriven copies. ⛔ O2: clients must not use it.
- * Otherwise a producer could hide a message from queues, or make a dead letter look like a duplicate.
+ * The producer epoch of the batches that queues write: dead letters and redriven messages. ⛔ Clients must not use this
+ * epoch (rule O2 in docs/internals/queue-rules.md). Otherwise a producer could hide a message from queues, or make a
+ * dead letter look like a duplicate.
  */
 export const SERVER_EPOCH = 32_767;
 
@@ -108,12 +112,12 @@ export class RecordBatchError extends RejectedError {
   override readonly name = "RecordBatchError";
   readonly code: BatchProblem;
   /** The zero-based indexes of the offending records. */
-  readonly messages: readonly number[];
+  readonly recordIndexes: readonly number[];
 
-  constructor(code: BatchProblem, message: string, messages: readonly number[] = [0]) {
+  constructor(code: BatchProblem, message: string, recordIndexes: readonly number[] = [0]) {
     super(message);
     this.code = code;
-    this.messages = messages;
+    this.recordIndexes = recordIndexes;
   }
 }
 
@@ -187,7 +191,7 @@ export function codecOf(batch: Uint8Array): Codec {
 }
 
 /**
- * Tags a batch with its user, so that the partition leader can charge the producer to that user's fair share. The tag
+ * Tags a batch with its user, so that the partition leader can charge the producer state to that user's quota. The tag
  * uses the leader epoch field, which the checksum doesn't cover and the leader overwrites.
  *
  * @param tag A signed 32-bit integer, or 0 for no user.
@@ -216,7 +220,7 @@ export function firstTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, BASE_TIMESTAMP_AT);
 }
 
-/** Avoids allocating a BigInt for a batch without a producer id. That costs more than all other fields together. */
+/** Reads the producer id. It avoids allocating a BigInt for -1, which costs more than decoding all other fields. */
 function producerIdAt(bytes: Uint8Array, at: number): bigint {
   const high = getInt32(bytes, at), low = getInt32(bytes, at + 4);
   if (high === -1 && low === -1) return NO_PRODUCER.producerId;
@@ -279,7 +283,7 @@ export function checkProducedBatch(records: Uint8Array, crc32c: Crc32c): BatchHe
  * @param at.message The zero-based index of the message in the batch.
  * @throws {RecordBatchError}
  */
-export function mustBeWithinHeaderLimits(
+export function validateHeaderCount(
   { allHeaders, headers, message }: { message: number; headers: number; allHeaders: number },
 ): void {
   if (headers > HEADERS_MAX) {
@@ -300,13 +304,13 @@ export function isTimestamp(value: number): boolean {
 
 function inconsistencyIn(header: BatchHeader): string | null {
   const { recordCount, lastOffsetDelta, codec, lengthBytes } = header;
-  if (recordCount < 1) return `Invalid record count ${recordCount}.`;
+  if (recordCount < 1) return `Invalid record count ${recordCount}: a batch must not be empty.`;
   if (lastOffsetDelta !== recordCount - 1) {
     return `The batch has ${recordCount} records, but its last offset delta is ${lastOffsetDelta}.`;
   }
   const recordsBytes = lengthBytes - BATCH_HEADER_BYTES;
   if (codec === "none" && recordCount * RECORD_BYTES_MIN > recordsBytes) {
-    return `${recordCount} records don't fit into ${recordsBytes} bytes.`;
+    return `The batch declares ${recordCount} records, but has only ${recordsBytes} bytes of records.`;
   }
   if (header.isControl) return "Clients are not allowed to write control batches.";
   if (header.producerEpoch === SERVER_EPOCH) {
@@ -332,7 +336,7 @@ export function assignBatch(
 }
 
 /** Sets the log append time of the batch in `bytes[at, end)`. Only the header and its checksum change. */
-export function stampBatch(
+export function setLogAppendTime(
   bytes: Uint8Array,
   { at, end, appendMs }: { at: number; end: number; appendMs: number },
   crc32c: Crc32c,
@@ -348,7 +352,7 @@ export type BatchProducer =
   & Partial<Pick<BatchHeader, "isTransactional" | "isControl">>;
 
 /** The number of distinct sequence numbers. They wrap to 0 after 2^31 − 1. */
-export const SEQUENCES: number = 2 ** 31;
+export const SEQUENCE_MODULUS: number = 2 ** 31;
 
 /** The producer fields of a non-idempotent batch. */
 export const NO_PRODUCER: Readonly<BatchProducer> = {
@@ -392,7 +396,7 @@ export function encodeBatchHeader(
 }
 
 /** Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum. */
-export function makePlain(batch: Uint8Array): void {
+export function clearProducerFields(batch: Uint8Array): void {
   batch[CODEC_AT]! &= ~TRANSACTIONAL_BIT;
   batch.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
 }

@@ -31,8 +31,8 @@ import {
   type BatchHeader,
   decodeBatchHeader,
   isTimestamp,
-  mustBeWithinHeaderLimits,
   RecordBatchError,
+  validateHeaderCount,
 } from "./record_batch.ts";
 import { ELEMENT_BYTES } from "./decompression_budget.ts";
 
@@ -241,7 +241,7 @@ export class BatchReader {
   #countHeaders(count: number): void {
     this.#allHeaders += count;
     const message = this.header.recordCount - this.#left - 1;
-    mustBeWithinHeaderLimits({ message, headers: count, allHeaders: this.#allHeaders });
+    validateHeaderCount({ message, headers: count, allHeaders: this.#allHeaders });
   }
 
   /** Reads a field's length, which is -1 for null. */

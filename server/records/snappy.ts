@@ -51,8 +51,14 @@ function blocksOf(compressed: Uint8Array): Uint8Array[] {
   for (let at = FRAME_HEADER_BYTES; at < compressed.length;) {
     const start = at + LENGTH_BYTES;
     at = start + view.getUint32(at);
-    if (at > compressed.length) throw new MalformedError(`Truncated block: it ends at byte ${at}.`);
-    if (blocks.length === BLOCKS_MAX) throw new MalformedError(`More than ${BLOCKS_MAX} blocks.`);
+    if (at > compressed.length) {
+      throw new MalformedError(
+        `Truncated Snappy block: it ends at byte ${at} of ${compressed.length}.`,
+      );
+    }
+    if (blocks.length === BLOCKS_MAX) {
+      throw new MalformedError(`The Snappy frame has more than ${BLOCKS_MAX} blocks.`);
+    }
     blocks.push(compressed.subarray(start, at));
   }
   return blocks;

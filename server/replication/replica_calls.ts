@@ -67,7 +67,7 @@ import {
   BoundedLog,
   BUCKET,
   type Digest,
-  mustBeStored,
+  openStoredLog,
   ProducerTable,
   readProducers,
   readQueues,
@@ -214,8 +214,8 @@ function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTa
  * Handles a `replicate` request with appends to several segments that node `from` leads. Responds when all are durable
  * or rejected. They share the local disk's syncs, so none waits long for the others.
  *
- * A segment may be fenced while its result waits for the others. That is as safe as a network delay: the acknowledged
- * records were durable before the fence, so the fence response includes them.
+ * A segment may be fenced while its result waits for the other results. That is as safe as a network delay: the
+ * acknowledged records were durable before the fence, so the fence response includes them.
  */
 function handleReplicate(
   replicas: Replicas,
@@ -343,7 +343,7 @@ export class ReplicaCalls implements ReplicaLink {
 
   /** @throws {RemoteCorruptionError} if the remote replica is corrupt. */
   async digest(node: number, target: SegmentTarget): Promise<Digest> {
-    if (node === BUCKET) return await mustBeStored(this.#storedLogs, target).digest();
+    if (node === BUCKET) return await openStoredLog(this.#storedLogs, target).digest();
     return await REPLICA_RPC.digest.call(this.#peers, node, logOf(target)).catch(failRead);
   }
 
@@ -361,7 +361,7 @@ export class ReplicaCalls implements ReplicaLink {
         failRead,
       );
     }
-    const log = new BoundedLog(mustBeStored(this.#storedLogs, target), end);
+    const log = new BoundedLog(openStoredLog(this.#storedLogs, target), end);
     return { position, batch: await log.readAt(position, { maxBytes: READ_BYTES_MAX }) };
   }
 
@@ -385,8 +385,8 @@ export class ReplicaCalls implements ReplicaLink {
     body.string(target.topic).u32(target.index).u32(target.segment);
     body.u64(position).bytes(batch.bytes).u64(committed);
     transactionSummary.write(body, transactions);
-    // A microtask is late enough for batching: writers send in synchronous bursts, at the end of a turn or on
-    // responses.
+    // A microtask is late enough for batching, because writers send in synchronous bursts: at the end of an event loop
+    // turn, or when responses arrive.
     if (listeners.push(listener) === 1) queueMicrotask(outgoing.flush);
   }
 

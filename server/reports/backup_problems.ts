@@ -20,7 +20,7 @@ const RESTART_PAUSE_MS_MAX = 3_600_000;
 const NAMED_MAX = 3;
 const RUNBOOKS = "docs/operating/runbooks";
 const MANIFEST_ADVICE =
-  "Any copy of a manifest works, because its name ends with its SHA-256. Its segments' objects are retained meanwhile. " +
+  "Any copy of a manifest works, because the name includes the manifest's SHA-256. The segments that it lists are retained meanwhile. " +
   "If no copy exists, delete the affected and all older messages: walrus cli trim <partition> <last offset + 1>. ";
 
 /** Formats the backup lag: `s3://backups/prod: 42 s behind`. Returns `null` if no node has a bucket. */
@@ -152,7 +152,8 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   }
   if (silent.length > 0) {
     const text = `the backup lacks the latest messages of unresponsive partitions: ${some(silent)}`;
-    const advice = "Start the nodes that host them. If these are running, wait for their upload";
+    const advice =
+      "Start the nodes that host these partitions. If the nodes are running, wait for the upload to finish";
     problems.push({ severity: "warning", text, advice });
   }
   return problems;

@@ -1,5 +1,6 @@
 /**
- * Finds the problems of a cluster, each with advice for the operator. `walrus cli check`, HTTP and the console show them.
+ * Finds the problems of a cluster, each with advice for the operator. `walrus cli check`, the HTTP API and the console
+ * show them.
  *
  * @module
  */
@@ -24,7 +25,7 @@ export type PartitionHealth =
 /** Input of {@link problemsOf}. */
 export interface ClusterView {
   /** The status of the queried node. */
-  readonly asked: NodeStatus;
+  readonly queriedNode: NodeStatus;
   readonly nodes: readonly NodeReport[];
   /** The statuses of all nodes that responded. */
   readonly statuses: Iterable<NodeStatus>;
@@ -38,14 +39,14 @@ export interface ClusterView {
 
 /** Returns all problems, starting with those of the queried node. */
 export function problemsOf(view: ClusterView): ClusterProblem[] {
-  const { asked, statuses, nodes, partitions } = view;
-  const failure = storageFailureOf(asked);
+  const { queriedNode, statuses, nodes, partitions } = view;
+  const failure = storageFailureOf(queriedNode);
   if (failure !== null) return [failure];
-  const others = [...statuses].filter(({ id }) => id !== asked.id);
+  const others = [...statuses].filter(({ id }) => id !== queriedNode.id);
   const all = [...partitions];
   return [
-    ...diskProblems([asked]),
-    ...nodeProblems(nodes, asked.id),
+    ...diskProblems([queriedNode]),
+    ...nodeProblems(nodes, queriedNode.id),
     ...diskProblems(others),
     ...replicaProblems(all, {
       expected: view.expectedNodes,
@@ -54,16 +55,16 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...misplacementProblems(view.misplaced.zone, "spread over too few zones"),
     ...misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
     ...all.flatMap(partitionProblems),
-    ...backupProblems([asked, ...others]),
+    ...backupProblems([queriedNode, ...others]),
     // Without a majority most background jobs fail, and their errors would obscure the cause.
-    ...asked.raftLeader === null ? [] : [asked, ...others].flatMap(jobProblems),
-    ...asked.bucket ? exclusionProblems(view.notBackedUp) : [],
+    ...queriedNode.raftLeader === null ? [] : [queriedNode, ...others].flatMap(jobProblems),
+    ...queriedNode.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(all),
-    ...limitProblems([asked, ...others]),
-    ...[asked, ...others].flatMap(rebalanceProblems),
-    ...[asked, ...others].flatMap(compactionProblems),
-    ...[asked, ...others].flatMap(tieredStorageProblems),
-    ...[asked, ...others].flatMap(queueProblems),
+    ...limitProblems([queriedNode, ...others]),
+    ...[queriedNode, ...others].flatMap(rebalanceProblems),
+    ...[queriedNode, ...others].flatMap(compactionProblems),
+    ...[queriedNode, ...others].flatMap(tieredStorageProblems),
+    ...[queriedNode, ...others].flatMap(queueProblems),
   ];
 }
 
@@ -155,11 +156,16 @@ export function replicaProblems(
   partitions: readonly PartitionHealth[],
   { expected, present }: { expected: number; present: number },
 ): ClusterProblem[] {
-  const short = partitions.filter((partition) => partition.under_replicated_segments > 0);
-  if (short.length === 0) return [];
-  const count = short.reduce((sum, partition) => sum + partition.under_replicated_segments, 0);
-  const names = short.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
-  const more = short.length > NAMED_MAX ? ` and ${short.length - NAMED_MAX} more partitions` : "";
+  const underReplicated = partitions.filter((partition) => partition.under_replicated_segments > 0);
+  if (underReplicated.length === 0) return [];
+  const count = underReplicated.reduce(
+    (sum, partition) => sum + partition.under_replicated_segments,
+    0,
+  );
+  const names = underReplicated.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
+  const more = underReplicated.length > NAMED_MAX
+    ? ` and ${underReplicated.length - NAMED_MAX} more partitions`
+    : "";
   return [{
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "is" : "are"} under-replicated: ${names}${more}`,
@@ -253,7 +259,8 @@ export function compactionProblems({ compaction }: NodeStatus): ClusterProblem[]
     })),
     ...keyless.map(({ messages, partition }): ClusterProblem => ({
       severity: "note",
-      text: `${partition}: ${messages} messages predate compaction, have no key, and are retained`,
+      text:
+        `${partition}: ${messages} messages without a key were written before compaction was enabled and can't be compacted`,
       advice: "If they are not needed, trim the partition",
     })),
   ];
@@ -281,9 +288,9 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
         return [{ severity: "note", text, advice: "See docs/operating/runbooks/queue-blocked.md" }];
       }
       const text =
-        `${topic}: queue ${queue} has too many delayed messages, and delivers no newer ones`;
+        `${topic}: queue ${queue} has too many delayed messages, so delivery of newer messages is paused`;
       const advice =
-        "Delivery resumes when some are acknowledged. Add partitions to raise the limit";
+        "Delivery resumes when some delayed messages are acknowledged. Add partitions to raise the limit";
       return isFull ? [{ severity: "note", text, advice }] : [];
     },
   );

@@ -49,11 +49,11 @@ export class GroupLags {
     }),
     defineRowMetrics({ rows: () => this.#lags(), labels: ["group", "topic"] }, {
       walrus_consumer_group_lag_records: gauge(
-        "High watermark minus committed offset, summed over a topic's partitions. Only the 1,000 largest.",
+        "High watermark minus committed offset, summed over a topic's partitions. Exported for the 1,000 group/topic pairs with the highest lag.",
         ({ lag }) => lag,
       ),
       walrus_consumer_group_missed_records_total: counter(
-        "Records that were deleted before a group had committed them. Only for groups whose lag is reported.",
+        "Records that were deleted before the group had consumed them. Exported for the 1,000 group/topic pairs with the highest lag.",
         ({ missed }) => missed,
       ),
     }),
@@ -62,7 +62,7 @@ export class GroupLags {
       labels: ["group"],
     }, {
       walrus_consumer_group_members: gauge(
-        "Members of a group whose lag is reported.",
+        "Number of members in the group. Exported for the groups that have a lag metric.",
         (row) => row.members,
       ),
     }),
@@ -77,7 +77,7 @@ export class GroupLags {
     const { clock, isCoordinator } = this.#parts;
     if (!isCoordinator()) return this.#known = null;
     if (clock.nowMs() - (this.#known?.atMs ?? -Infinity) > AGE_MS_MAX) {
-      this.#refreshing ??= this.#look().finally(() => this.#refreshing = null);
+      this.#refreshing ??= this.#refreshLags().finally(() => this.#refreshing = null);
       await Promise.race([this.#refreshing, sleep(clock, WAIT_MS_MAX)]);
     }
     return this.#known?.lags ?? null;
@@ -87,7 +87,7 @@ export class GroupLags {
     return (await this.now())?.lags ?? [];
   }
 
-  async #look(): Promise<void> {
+  async #refreshLags(): Promise<void> {
     const { clock, reports, skipped } = this.#parts;
     try {
       const lags = lagsOf(await reports(), skipped);

@@ -1,5 +1,6 @@
 /**
- * Counts misplaced segments for `check` and the metrics. Their replicas share a zone or a host although they need not.
+ * Counts misplaced segments for `check` and the metrics. A segment is misplaced if its replicas share a zone or a host
+ * although a better placement exists.
  *
  * @module
  */
@@ -25,7 +26,10 @@ export interface PlacementView {
   isLost: (node: number) => boolean;
 }
 
-/** Counts for one report. Lost and draining nodes are no candidates, so a zone outage makes no segment misplaced. */
+/**
+ * Counts the misplaced segments for one report. Lost and draining nodes are not considered as alternatives, so a zone
+ * outage does not make segments misplaced.
+ */
 export class MisplacedSegments {
   readonly counts: Readonly<Record<"zone" | "machine", MisplacedCount>> = {
     zone: { segments: 0, partitions: 0, names: [] },

@@ -36,7 +36,7 @@ export interface ClusterOverview {
   /** The latest segments, oldest first, of the partitions that rolled over most recently. */
   readonly recent: readonly { partition: PartitionInfo; segments: readonly SegmentInfo[] }[];
   /** A sample of the unhealthy partitions, urgent ones first. */
-  readonly troubled: readonly PartitionHealth[];
+  readonly unhealthy: readonly PartitionHealth[];
   readonly unhealthyCount: number;
   /** Number of offline or under-replicated partitions. Past data loss isn't urgent, because no action can undo it. */
   readonly urgentCount: number;
@@ -107,7 +107,7 @@ export async function overviewReport(
     misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
     notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, UNHEALTHY_MAX) },
-    troubled: [...urgent, ...lossy].slice(0, UNHEALTHY_MAX),
+    unhealthy: [...urgent, ...lossy].slice(0, UNHEALTHY_MAX),
     unhealthyCount: urgentCount + lossyCount,
     recent: newestOf(recent).map((partition) => (
       {
@@ -131,15 +131,15 @@ function healthOf(
   { isLive, underReplication }: OverviewInput,
 ): PartitionHealth {
   const isUnderReplicated = underReplication(partition);
-  let short = 0, lossy = 0, holes = 0;
+  let underReplicated = 0, lossy = 0, holes = 0;
   for (const segment of partition.segments) {
-    if (isUnderReplicated(segment)) short++;
+    if (isUnderReplicated(segment)) underReplicated++;
     if (isLossy(segment)) lossy++;
     if (isHole(segment)) holes++;
   }
   return {
     name: partition.name,
-    under_replicated_segments: short,
+    under_replicated_segments: underReplicated,
     lossy_segments: lossy,
     ...holes > 0 && { holes },
     recovering: isBlocked(openSegmentOf(partition), isLive),

@@ -59,7 +59,7 @@ export function tieredStorageReport(
   };
 }
 
-/** Returns lines that state whether the cluster depends on its bucket, and on which prefixes. Empty without a bucket. */
+/** Describes whether the cluster depends on its bucket, and on which prefixes. Returns no lines without a bucket. */
 export function tieredStorageLines(report: TieredStorageReport): string[] {
   if (!report.hasBucket) return [];
   const { offloadedSegments: released, rehydratingSegments: returning } = report;

@@ -53,8 +53,8 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
 }
 
 /**
- * Whether a partition is offline for writes. If the leader has the only replica of the open segment, no recovery starts,
- * and the partition waits for that node.
+ * Whether a partition is offline for writes. If the leader has the only replica of the open segment, no recovery
+ * starts, and the partition waits for that node.
  */
 export function isBlocked(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
   return open.isSealing || (open.replicas.length === 1 && !isLive(open.leader));

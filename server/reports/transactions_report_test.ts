@@ -49,14 +49,14 @@ async function check(known: TransactionReport | null, { isStillOpen = true } = {
 
 Deno.test("transactionProblems() names an old transaction, its user, and the blocked groups", async () => {
   assert.deepEqual(await check(KNOWN), [
-    "note: the transaction billing-1 of user alice has been open for 31 s: readers of orders/1 wait " +
-    "for it (groups: audit, mail). It times out after 60 s. If its producer is down, run: " +
+    "note: the transaction billing-1 of user alice has been open for 31 s: it blocks " +
+    "read_committed consumers of orders/1 (groups: audit, mail). It times out after 60 s. If its producer is down, run: " +
     "walrus cli transactions abort 7",
   ]);
   assert.deepEqual(await check({ ...KNOWN, startedMs: 31_000 }), []);
   assert.match(
     `${await check({ ...KNOWN, state: "committing" })}`,
-    /^warning: .* orders\/1 can be/,
+    /^warning: .* completes when writes to orders\/1 succeed/,
   );
 });
 

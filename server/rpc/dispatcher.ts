@@ -29,7 +29,7 @@ export class RpcDispatcher {
     this.#bugs = bugs;
   }
 
-  /** Adds services. Until a call sets `isComplete`, the node is starting, and unknown methods fail as retriable. */
+  /** Adds services. Until a call sets `isComplete`, the node is starting, and unknown methods get a retriable error. */
   add(services: readonly Endpoints[], { isComplete }: { isComplete: boolean }): void {
     for (const endpoint of services.flatMap((service) => Object.values(service))) {
       const { id, name } = endpoint.method, other = this.#endpoints.get(id)?.method.name;
@@ -44,7 +44,7 @@ export class RpcDispatcher {
     const endpoint = this.#endpoints.get(id);
     if (endpoint === undefined) throw this.#rejectionOfMissing(id);
     const { method } = endpoint;
-    if (!caller.isAuthenticated || caller.purpose !== "stream") mustAllowNonMember(caller, method);
+    if (!caller.isAuthenticated || caller.purpose !== "stream") authorizeNonMember(caller, method);
     try {
       const result = endpoint.dispatch(body, caller);
       return result instanceof Promise
@@ -72,7 +72,7 @@ export class RpcDispatcher {
     const isOneWay = method instanceof OneWayMethod;
     // A one-way message has no response for the error, so `RpcServer` logs it.
     if (isOneWay && !isBug(error)) throw error;
-    // Repair and recovery fail with a plain `Error`, which their callers log.
+    // Repair and recovery report expected failures as a plain `Error`. Their callers log those, so they aren't bugs.
     const isPlain = !isOneWay && error instanceof Error && error.constructor === Error;
     if (isBug(error) && !isPlain) {
       this.#bugs.report(error, { peer: caller.nodeId, method: method.name });
@@ -87,9 +87,9 @@ export class RpcDispatcher {
  * it could overwrite the log, and with a forged rollback counter it could lock that member out permanently.
  *
  * ⛔ A member must not join, because joining reveals the cluster secret and the request may be relayed by an attacker.
- * A one-shot connection does not name its target node, so any process at the address can relay the handshake.
+ * A one-shot connection does not name its target node, so any process at the address could relay the handshake.
  */
-function mustAllowNonMember(
+function authorizeNonMember(
   { clusterId, nodeId }: Caller,
   { allowedNonMembers }: Endpoint["method"],
 ): void {

@@ -377,10 +377,10 @@ export function acceptHandshake(
     const proof = reader.body.slice(0, PROOF_BYTES);
     if (hasSecret) rotating?.learn(reader.body.slice(PROOF_BYTES));
     const generation = rotating?.generation ?? 0;
-    const fits = (key: Uint8Array) => isSameProof(proof, prove(key, "connect", transcript));
-    const current = (await keys.accepted(claimed.claim)).find(fits);
+    const matchesProof = (key: Uint8Array) => isSameProof(proof, prove(key, "connect", transcript));
+    const current = (await keys.accepted(claimed.claim)).find(matchesProof);
     // Also try retired keys: a removed node trusts a rejection only if it is signed with the secret that it has.
-    const key = current ?? (hasSecret ? rotating?.retiredKeys().find(fits) : undefined);
+    const key = current ?? (hasSecret ? rotating?.retiredKeys().find(matchesProof) : undefined);
     const hello: Hello = {
       ...claimed,
       isAuthenticated: key !== undefined,

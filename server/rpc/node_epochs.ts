@@ -3,8 +3,8 @@
  *
  * Each start of a node has a new node epoch, and metadata stores the last registered one. The epoch's UUID contains a
  * sequence number. In the handshake, a node sends the epochs recorded in its data directory. If the directory was
- * rolled back, the registered epoch is newer than the directory's contents. Its number is then too high or, if the
- * rolled-back copy has been started equally often, the directory does not contain that epoch.
+ * rolled back, the registered epoch is newer than the directory's contents. Peers detect this in one of two ways: the
+ * registered sequence number is too high, or it matches but the directory has a different epoch with that number.
  *
  * | hex digits of a node epoch's UUID | |
  * | ----- | ----- |

@@ -35,9 +35,9 @@ import { type CallOptions, DEAD_AFTER_MS, RpcConnection } from "./rpc_connection
 const CONNECT_TIMEOUT_MS = 2000;
 /** Backoff between connection attempts. */
 const CONNECT_BACKOFF = new Backoff({ minMs: 100, maxMs: 2000 });
-/** Number of attempts without backoff after a disconnect. A process that is being killed often still accepts one. */
+/** Number of attempts without backoff after a disconnect. A dying process often still accepts one more connection. */
 const QUICK_ATTEMPTS = 5;
-/** Minimum connection lifetime (ms) that allows those attempts, since a peer may close every connection at once. */
+/** Minimum connection lifetime (ms) before those attempts apply. A peer may close every connection immediately. */
 const STEADY_MS = 250;
 /** After more consecutive failures than this, a message from the peer no longer triggers an immediate attempt. */
 const FAILURES_MANY = 5;
@@ -526,7 +526,7 @@ class PeerLink {
     const backoffMs = backoff.delayMs(this.#failures, random);
     this.#cancelBackoff = new AbortController();
     const signal = AbortSignal.any([this.#cancelBackoff.signal, this.#stop.signal]);
-    // Every message from the peer calls `wake`. After repeated failures, the first part of the backoff ignores it.
+    // Every message from the peer cancels the backoff. After repeated failures, its first part cannot be cancelled.
     const firstMs = this.#failures > FAILURES_MANY ? Math.min(backoffMs, backoff.minMs / 2) : 0;
     if (firstMs > 0) await sleep(clock, firstMs, this.#stop.signal).catch(() => {});
     await sleep(clock, backoffMs - firstMs, signal).catch(() => {});

@@ -17,7 +17,7 @@ const WAITS_MAX = 5;
 /** Holds one idle TCP connection to the node. */
 export class PortProbe {
   /** `absent` if the connection was refused, closed or not accepted in time. In the last case it may become `open`. */
-  state: "asked" | "open" | "absent" = "asked";
+  state: "pending" | "open" | "absent" = "pending";
   readonly #clock: Clock;
   #timer: Timer | null = null;
   #connection: Connection | null = null;

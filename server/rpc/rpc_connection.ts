@@ -247,7 +247,7 @@ export class RpcConnection {
     while (!this.#isClosed && reader.next()) {
       switch (reader.kind) {
         case FrameKind.request:
-          if (this.#mustHold) this.#hold(reader);
+          if (this.#shouldDefer) this.#hold(reader);
           else this.#handleRequest(reader);
           break;
         case FrameKind.response:
@@ -282,7 +282,7 @@ export class RpcConnection {
    * Whether to defer requests because the peer is not reading its responses. ⛔ One-way messages and pings are never
    * deferred. Otherwise a slow network would cost this node its lease while the Raft leader's clients read heavily.
    */
-  get #mustHold(): boolean {
+  get #shouldDefer(): boolean {
     if (this.#options.dispatch === undefined) return false;
     return this.#held.length > 0 || this.#queue.queuedBytes > PAUSE_READING_BYTES;
   }

@@ -234,8 +234,8 @@ export class RpcServer {
       const older = this.#streams.get(hello.nodeId);
       this.#streams.set(hello.nodeId, { nodeEpoch: hello.nodeEpoch, rpc });
       older?.rpc.close(`Node ${hello.nodeId} opened a newer connection.`);
-      // ⛔ Not for one-shot connections. Any host can open those to a cluster without authentication, and could
-      // alternate them with failures to fill the disk with log lines.
+      // ⛔ Only persistent connections reset the set of logged failures. In a cluster without authentication, any host
+      // could alternate one-shot connections with failures, and fill the disk with log lines.
       this.#failuresLogged.clear();
     }
     this.#open.set(rpc, hello);

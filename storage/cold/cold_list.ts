@@ -1,5 +1,6 @@
 /**
- * The two mirrored files of one cold list. See `layout/cold_record.ts` for the format.
+ * The two mirrored files of one cold list. The cold list is the on-disk index of sealed logs, which keeps their
+ * metadata out of checkpoints. See `layout/cold_record.ts` for the format.
  *
  * Every read checks both copies and returns the record from a valid one. The list therefore survives any corruption
  * that does not affect the same record in both copies, and the scrub detects corruption in either copy.
@@ -97,7 +98,7 @@ export class ColdList {
     );
   }
 
-  /** Creates an empty list. Its names are durable after the first append. @throws {DiskError} */
+  /** Creates an empty list. Its directory entries are durable after the first append. @throws {DiskError} */
   static create(
     disk: Disk,
     { generation, key }: { generation: number; key: FrameKey },
@@ -110,7 +111,11 @@ export class ColdList {
     return coldFileNames(this.key.generation);
   }
 
-  /** ⛔ Records are valid only once both copies are durable. @throws {DiskError} The list is then unchanged. */
+  /**
+   * Appends a batch to both copies. ⛔ The records are valid only once both copies are durable.
+   *
+   * @throws {DiskError} The valid part of the list is unchanged after an error.
+   */
   async append(disk: Disk, { out, places }: ColdBatch): Promise<void> {
     assert(this.files.length === this.names.length, "both copies of the cold list must exist");
     const lengthBytes = this.lengthBytes + out.lengthBytes;
@@ -121,7 +126,7 @@ export class ColdList {
 
   /** Reads a log with its extents. @throws {CorruptColdListError | DiskError | LogClosedError} */
   async load({ lengthBytes, offset }: ColdLocation): Promise<LogImage> {
-    if (this.#isClosed) throw new LogClosedError("The store is closed.");
+    if (this.#isClosed) throw new LogClosedError("The log store is closed.");
     const loading = this.cursor(lengthBytes)(offset);
     this.#loads.add(loading);
     const record = await loading.finally(() => this.#loads.delete(loading));

@@ -1,5 +1,6 @@
 /**
- * Moves sealed logs from the checkpoint to the cold list (docs/internals/cold-logs.md).
+ * Moves the metadata (the *image*) of sealed logs from the checkpoint to the cold list, a separate index on disk
+ * (docs/internals/cold-logs.md). A log is *cold* if its image is in that list, and *warm* otherwise.
  *
  * A cold record is just another encoding of a log's image. A checkpoint has one live bit per record, and recovery
  * treats a live record like an image in the checkpoint, so the journal's rules also apply to cold logs. A deletion is a
@@ -39,8 +40,8 @@ import { LostSpace } from "./lost_space.ts";
 const BATCH_BYTES = 1 << 20;
 /** Backoff after a failed rewrite, in milliseconds. Each attempt may copy hundreds of megabytes. */
 const REWRITE_RETRY_MS = 60_000;
-/** A gap at the end of a file counts as small up to the file size divided by this: 2 MiB for 1 GiB. */
-const FILE_END_SHARE = 512;
+/** A gap at the end of a file counts as small if it is at most the file size divided by this (2 MiB per GiB). */
+const FILE_END_DIVISOR = 512;
 /** Number of checkpoints on disk. */
 const CHECKPOINTS = 2;
 
@@ -58,7 +59,7 @@ export class ColdLogs implements ColdStorage {
   /** The logs that are neither cold nor deleted. Checkpoints and the eraser visit only these. */
   readonly warm: Set<LogState> = new Set();
   readonly #store: StoreParts;
-  readonly #reserve: Pick<Reserve, "mustBeHeld">;
+  readonly #reserve: Pick<Reserve, "requireReservedSpace">;
   readonly #loaded: LoadedExtents;
   /** Sealed logs that are not cold yet. */
   readonly #sealed = new Set<LogState>();
@@ -82,7 +83,7 @@ export class ColdLogs implements ColdStorage {
   /** Whether the last write that was reported to `onWrite` failed. */
   #hasFailed = false;
 
-  constructor(store: StoreParts, reserve: Pick<Reserve, "mustBeHeld">) {
+  constructor(store: StoreParts, reserve: Pick<Reserve, "requireReservedSpace">) {
     this.#store = store;
     this.#reserve = reserve;
     this.#loaded = new LoadedExtents(store, (log) => this.#read(log));
@@ -111,7 +112,7 @@ export class ColdLogs implements ColdStorage {
   /** Registers a new or recovered log. */
   add(log: LogState): void {
     if (log.cold === null) this.warm.add(log);
-    else this.#enlist(log, log.cold);
+    else this.#registerCold(log, log.cold);
   }
 
   /** Opens the list that recovery used. Must be called before the first checkpoint. @throws {DiskError} */
@@ -129,11 +130,12 @@ export class ColdLogs implements ColdStorage {
     const list = this.#list = await ColdList.open(disk, { end: found.list, key });
     for (const file of found.damaged) {
       list.damaged.add(file);
-      logger.log("warn", "a copy of the cold list is corrupt or missing; it will be rewritten", {
+      logger.log("warn", "a copy of the sealed-log index is unusable; it will be rewritten", {
         file,
       });
     }
-    // ⛔ As with data files: after a lost write, the kernel may also lose the next write to the same location.
+    // ⛔ Drop the cached pages, as for data files. After a lost write, the kernel may also lose the next write to the
+    // same location.
     if (!found.isClean) await disk.reload(list.files);
   }
 
@@ -172,7 +174,7 @@ export class ColdLogs implements ColdStorage {
       }
     }
     log.cold = null;
-    if (log.isUnloaded) log.extents = []; // It is deleted, and its record is unreadable.
+    if (log.isUnloaded) log.extents = []; // The log is deleted, and its cold record is unreadable.
     this.#loaded.remove(log);
     if (log.isClosed) this.warm.delete(log);
     else this.warm.add(log);
@@ -190,7 +192,7 @@ export class ColdLogs implements ColdStorage {
       this.makeWarm(log);
       this.#losses.total++;
       const text =
-        "failed to load a deleted log; its space is freed when the cold list is rewritten";
+        "failed to read the extents of a deleted log; its space is freed when the sealed-log index is rewritten";
       this.#store.logger.log("warn", text, { log: log.name, error: String(error) });
     }
   }
@@ -200,15 +202,15 @@ export class ColdLogs implements ColdStorage {
     if (isRewriteDue && this.#store.clock.nowMs() < this.#rewriteAtMs) {
       if (this.#isDamaged || !this.hasSealed) return undefined;
       // Skip `onWrite`, so that the failed rewrite remains the reported outcome.
-      return this.#freeze(pause).catch(() => {});
+      return this.#appendSealedLogs(pause).catch(() => {});
     }
     if (!isRewriteDue && !this.hasSealed && !this.#hasFailed) return undefined;
     const writing = (async () => {
       if (isRewriteDue) await this.#rewrite(pause);
-      await this.#freeze(pause);
+      await this.#appendSealedLogs(pause);
     })();
     this.onWrite?.(writing);
-    return this.#quietly(writing);
+    return this.#recordOutcome(writing);
   }
 
   afterCheckpoint(): Promise<void> | undefined {
@@ -237,7 +239,7 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  #enlist(log: LogState, location: ColdLocation): void {
+  #registerCold(log: LogState, location: ColdLocation): void {
     log.cold = location;
     this.#setLive(location, !log.isClosed);
     this.#liveBytes += location.lengthBytes;
@@ -259,7 +261,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   /** Records a failure without failing the checkpoint, which then contains the log images itself. */
-  async #quietly(writing: Promise<void>): Promise<void> {
+  async #recordOutcome(writing: Promise<void>): Promise<void> {
     this.#hasFailed = await writing.then(() => false, () => true);
   }
 
@@ -276,7 +278,7 @@ export class ColdLogs implements ColdStorage {
         await retired.release();
       } catch (error) {
         this.#retired.push(retired);
-        this.#store.logger.log("warn", "failed to delete an old cold list", {
+        this.#store.logger.log("warn", "failed to delete an obsolete sealed-log index", {
           error: String(error),
         });
       }
@@ -284,7 +286,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   /** Appends the records of the sealed logs that are ready. */
-  async #freeze(pause: () => Promise<void>): Promise<void> {
+  async #appendSealedLogs(pause: () => Promise<void>): Promise<void> {
     const waiting = [...this.#sealed];
     while (waiting.length > 0) {
       if (this.#list === null) {
@@ -326,7 +328,7 @@ export class ColdLogs implements ColdStorage {
     // ⛔ The eraser skips cold logs, so it must have finished with these extents.
     return log.extents.every((extent) => {
       const { file, length, start } = extent.range;
-      return !file.mayBeStale(start + extent.usedBytes, start + length + gapBehind(extent));
+      return !file.mayBeStale(start + extent.usedBytes, start + length + smallGapAfter(extent));
     });
   }
 
@@ -345,7 +347,7 @@ export class ColdLogs implements ColdStorage {
       this.#retire(() => files.release(rest));
     }
     for (const extent of log.extents) {
-      const gapBytes = gapBehind(extent);
+      const gapBytes = smallGapAfter(extent);
       if (gapBytes === 0) continue;
       extent.sizeBytes = extent.range.length + gapBytes;
       files.claim(extent.range);
@@ -358,7 +360,7 @@ export class ColdLogs implements ColdStorage {
       file.markErased(start, start + usedBytes);
       file.cold.release(start, start + range.length);
     }
-    this.#enlist(log, location);
+    this.#registerCold(log, location);
     this.#sealed.delete(log);
     this.#loaded.add(log);
   }
@@ -382,7 +384,9 @@ export class ColdLogs implements ColdStorage {
       this.#live.fill(0);
       this.#liveBytes = this.#count = 0;
       this.#cold = [];
-      for (const [log, location] of places) if (log.cold !== null) this.#enlist(log, location);
+      for (const [log, location] of places) {
+        if (log.cold !== null) this.#registerCold(log, location);
+      }
       this.#list = list;
     } catch (error) {
       this.#rewriteAtMs = clock.nowMs() + REWRITE_RETRY_MS;
@@ -438,7 +442,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   async #append(list: ColdList, batch: ColdBatch): Promise<void> {
-    await this.#reserve.mustBeHeld();
+    await this.#reserve.requireReservedSpace();
     await list.append(this.#store.disk, batch);
   }
 }
@@ -450,11 +454,11 @@ function encodedLog(log: LogState): Uint8Array {
 }
 
 /** Returns the length of the free range after an extent if it is small relative to the extent or file, otherwise 0. */
-function gapBehind(extent: Extent): number {
+function smallGapAfter(extent: Extent): number {
   const { file, length, start } = extent.range, end = start + length;
   const restBytes = file.sizeBytes - end;
   // Without this case, nearly every file would keep a gap at its end and never become full.
-  const isAtEnd = restBytes <= file.sizeBytes / FILE_END_SHARE;
+  const isAtEnd = restBytes <= file.sizeBytes / FILE_END_DIVISOR;
   const bytesMax = Math.max(alignExtent(length / EXTENT_SHRINK_MAX), isAtEnd ? restBytes : 0);
   const [gap] = file.free.within(end, end + bytesMax + 1);
   return gap?.start === end && gap.length <= bytesMax ? gap.length : 0;

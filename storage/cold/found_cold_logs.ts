@@ -1,6 +1,7 @@
 /**
- * Reads the cold logs of a checkpoint for recovery and verification. The list is scanned once. For each log, only the
- * image without extents and the space that the extents occupy are retained in memory.
+ * Reads the cold logs of a checkpoint for recovery and verification. Cold logs are sealed logs whose metadata is in a
+ * separate index, the cold list. The list is scanned once. For each log, only the image without extents and the space
+ * that the extents occupy are retained in memory. docs/internals/cold-logs.md defines rule C3.
  *
  * @module
  */
@@ -41,7 +42,7 @@ export class FoundColdLogs {
   readonly #key: FrameKey;
   readonly #image: ColdListImage | undefined;
   /** Space occupied by the logs that are still cold, by file number. */
-  readonly #taken = new Map<number, FreeSpace>();
+  readonly #occupied = new Map<number, FreeSpace>();
 
   /** The instance is empty until {@link addTo} is called. */
   constructor(disk: ReadableDisk, { crc, image }: { crc: Crc32c; image: StoreImage }) {
@@ -57,33 +58,34 @@ export class FoundColdLogs {
       if (list.files.length > 0) await this.#scan(list, logs);
       else this.missing = list.names.map((name) => `${name} is missing`);
       this.damaged = [...list.damaged];
-      const whole = list.files.filter(({ sizeBytes }) => sizeBytes >= list.lengthBytes);
-      this.#isFullyRead = whole.length === list.names.length && !list.hasReadError;
+      const completeFiles = list.files.filter(({ sizeBytes }) => sizeBytes >= list.lengthBytes);
+      this.#isFullyRead = completeFiles.length === list.names.length && !list.hasReadError;
     });
     logs.sort((a, b) => a.id - b.id);
   }
 
   /**
-   * ⛔ C3. Recovery drops the log of a lost record and reuses its space, so it must be certain that the loss is permanent.
+   * ⛔ C3. Recovery drops a log whose cold record is unreadable, and reuses its space. This check therefore throws
+   * unless the loss is certain to be permanent.
    *
    * @throws {MissingFileError | CorruptColdListError}
    */
-  mustBeUsable(): void {
+  assertRecoverable(): void {
     if (this.missing.length > 0) throw new MissingFileError(this.missing);
     if (this.lost.length > (this.#isFullyRead ? DROPPED_LOGS_MAX : 0)) throw this.lost[0];
   }
 
   /** Loads the extents of each log, which makes it warm. @throws {CorruptColdListError | DiskError} */
-  async makeWarm(logs: readonly LogImage[], onThawed?: (log: LogImage) => void): Promise<void> {
+  async makeWarm(logs: readonly LogImage[], onLoaded?: (log: LogImage) => void): Promise<void> {
     if (logs.length === 0) return;
     await this.#withList(async (list) => {
       for (const log of logs) {
         log.extents = (await list.load(log.cold!)).extents;
         delete log.cold;
         for (const { fileNumber, sizeBytes, start } of log.extents) {
-          this.#taken.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
+          this.#occupied.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
         }
-        onThawed?.(log);
+        onLoaded?.(log);
       }
     });
   }
@@ -91,7 +93,7 @@ export class FoundColdLogs {
   /** Returns the space occupied by all cold logs. Adjacent extents are merged. */
   ranges(): ExtentLocation[] {
     const ranges: ExtentLocation[] = [];
-    for (const [fileNumber, space] of this.#taken) {
+    for (const [fileNumber, space] of this.#occupied) {
       for (const { length, start } of space.within(0, Infinity)) {
         ranges.push({ fileNumber, start, sizeBytes: length });
       }
@@ -101,16 +103,18 @@ export class FoundColdLogs {
 
   /** Bytes of a data file that belong to cold logs. */
   bytesIn(fileNumber: number): number {
-    return this.#taken.get(fileNumber)?.freeBytes ?? 0;
+    return this.#occupied.get(fileNumber)?.freeBytes ?? 0;
   }
 
   async #scan(list: ColdList, logs: LogImage[]): Promise<void> {
     const cursor = list.cursor();
     // The next expected ordinal, and the offset at which its record should start.
-    let due = 0, dueOffset = 0;
+    let nextOrdinal = 0, nextOffset = 0;
     const skipTo = (ordinal: number) => {
-      for (let error; due < ordinal; due++) {
-        if (isLiveRecord(this.#image!, due)) this.lost.push(error ??= list.errorAt(dueOffset));
+      for (let error; nextOrdinal < ordinal; nextOrdinal++) {
+        if (isLiveRecord(this.#image!, nextOrdinal)) {
+          this.lost.push(error ??= list.errorAt(nextOffset));
+        }
       }
     };
     for (let offset = 0; offset < list.lengthBytes;) {
@@ -126,15 +130,15 @@ export class FoundColdLogs {
         log.cold = { ordinal, offset, lengthBytes: record.length };
         logs.push(log);
       }
-      due = ordinal + 1;
-      dueOffset = offset += record.length;
+      nextOrdinal = ordinal + 1;
+      nextOffset = offset += record.length;
     }
     skipTo(list.records);
   }
 
   readonly #take = (fileNumber: number, start: number, sizeBytes: number): void => {
-    let space = this.#taken.get(fileNumber);
-    if (space === undefined) this.#taken.set(fileNumber, space = new FreeSpace(0));
+    let space = this.#occupied.get(fileNumber);
+    if (space === undefined) this.#occupied.set(fileNumber, space = new FreeSpace(0));
     space.release(start, start + alignExtent(sizeBytes));
   };
 

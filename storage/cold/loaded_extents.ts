@@ -1,5 +1,6 @@
 /**
- * An LRU cache of the extents of cold logs, bounded by `coldExtentsMax`.
+ * An LRU cache of the extents of cold logs, bounded by `coldExtentsMax`. A cold log is a sealed log whose extent list
+ * is stored on disk, and is loaded only when it is needed (docs/internals/cold-logs.md).
  *
  * @module
  */
@@ -39,7 +40,7 @@ export class LoadedExtents {
     return loading;
   }
 
-  /** Marks a loaded cold log as recently used. May evict any log that has no users. */
+  /** Marks a loaded cold log as recently used. May evict any log that has no read or change in flight. */
   add(log: LogState): void {
     this.remove(log);
     // Add 1, so that empty logs also count toward the limit.

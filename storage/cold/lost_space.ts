@@ -1,5 +1,6 @@
 /**
- * Finds the space of deleted cold logs whose records are unreadable: the cold space that no other record references.
+ * Finds the space of deleted cold logs whose records in the cold list are unreadable (docs/internals/cold-logs.md).
+ * That space is the part of all cold logs' space that no readable record references.
  *
  * @module
  */
@@ -16,7 +17,7 @@ import {
 export class LostSpace {
   readonly #files: DataFiles;
   /** Cold space that no record has referenced so far, by file number. */
-  readonly #unnamed = new Map<number, FreeSpace>();
+  readonly #unreferenced = new Map<number, FreeSpace>();
 
   constructor(files: DataFiles) {
     this.#files = files;
@@ -25,20 +26,20 @@ export class LostSpace {
       for (const { length, start } of cold.within(0, Infinity)) {
         space.release(start, start + length);
       }
-      this.#unnamed.set(number, space);
+      this.#unreferenced.set(number, space);
     }
   }
 
   /** ⛔ Must be called with the record of every log that is still cold. Otherwise its extents would be overwritten. */
   keep(body: Uint8Array): void {
     decodeLogWithoutExtents(body, (fileNumber, start, sizeBytes) => {
-      this.#unnamed.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
+      this.#unreferenced.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
     });
   }
 
   /** Removes the lost ranges from the cold space and returns them. ⛔ Excludes logs that have since become warm. */
   take(): ByteRange[] {
-    return [...this.#unnamed].flatMap(([number, space]) => {
+    return [...this.#unreferenced].flatMap(([number, space]) => {
       const file = this.#files.get(number), spans = [...space.shared(file.cold)];
       for (const { length, start } of spans) file.cold.claim(start, start + length);
       return spans.map((span) => ({ file, ...span }));

@@ -44,7 +44,7 @@ export function storeFailure(cause: unknown): StoreFailedError {
   const reason = cause instanceof Error ? cause.message : cause;
   const isLost = cause instanceof DiskError && cause.code === "NotFound";
   const advice = isLost ? LOST_FILES_ADVICE : DISK_ADVICE;
-  return new StoreFailedError(`The log store has failed and rejects appends: ${reason} ${advice}`, {
+  return new StoreFailedError(`The log store has failed and rejects appends. ${reason} ${advice}`, {
     cause,
   });
 }
@@ -122,7 +122,7 @@ export class CorruptColdListError extends CorruptionError {
 }
 
 /** Maximum number of missing files that an error message lists. */
-const SHOWN_FILES_MAX = 3;
+const LISTED_FILES_MAX = 3;
 
 /**
  * Files in the data directory are missing, truncated or replaced. Their disk may not be mounted yet, so the store
@@ -133,12 +133,12 @@ export class MissingFileError extends Error {
   override readonly name = "MissingFileError";
   /** @param files One problem description per file, such as "data-00000003 is missing". */
   constructor(readonly files: readonly string[]) {
-    const shown = files.slice(0, SHOWN_FILES_MAX).join(", ");
-    const more = files.length > SHOWN_FILES_MAX
-      ? `, and ${files.length - SHOWN_FILES_MAX} more`
+    const listed = files.slice(0, LISTED_FILES_MAX).join(", ");
+    const more = files.length > LISTED_FILES_MAX
+      ? `, and ${files.length - LISTED_FILES_MAX} more`
       : "";
     super(
-      `Failed to open the data directory: ${shown}${more}. Nothing was changed. Restore the files and start again: ` +
+      `Failed to open the data directory: ${listed}${more}. Nothing was changed. Restore the files and start again: ` +
         `check that their disk is mounted and that symbolic links are valid. If they are permanently lost: ${preserveDirectoryAdvice()}`,
     );
   }

@@ -17,10 +17,10 @@ export class LatencyWindow {
   }
 
   /** Returns the given quantile (0 to 1) of the latencies in milliseconds, or 0 if there are no samples. */
-  quantileMs(share: number): number {
+  quantileMs(quantile: number): number {
     const size = Math.min(this.#count, WINDOW);
     if (size === 0) return 0;
     const sorted = this.#samples.slice(0, size).sort();
-    return sorted[Math.min(size - 1, Math.floor(share * size))]!;
+    return sorted[Math.min(size - 1, Math.floor(quantile * size))]!;
   }
 }

@@ -16,7 +16,7 @@ export function emptyList(list: unknown[]): void {
 /** Maximum capacity that a {@link ReusedList} retains when it is cleared. */
 const REUSED_LENGTH_MAX = 64 * 1024;
 
-/** A list that retains its capacity even for thousands of items. Regrowing an array makes twice its size in garbage. */
+/** A list that retains its capacity even for thousands of items. Regrowing an array allocates twice its final size. */
 export class ReusedList<Item> {
   length = 0;
   /** The backing array. Elements at or beyond `length` are `null`. */

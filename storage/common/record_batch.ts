@@ -16,7 +16,7 @@
  * | 0 1 | `batch` | message count (4), maximum timestamp so far (8), then a Kafka record batch |
  * | 0 1 | `blank` | like `batch`, with the count's highest bit set: a gap record, which has offsets but no messages |
  *
- * A gap record either wraps a batch that only Kafka clients can interpret, or ends after the timestamp.
+ * A gap record either ends after the timestamp, or wraps a Kafka batch that only Kafka clients can interpret.
  * ⛔ Every offset must belong to a record. Recovery expects each frame to start at exactly the next offset, so it would
  * treat everything after an unrecorded gap as a torn write and truncate it.
  *
@@ -372,9 +372,9 @@ export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
 /** Returns the payload size of a batch, or `null` if its bytes are malformed or do not match its counts. */
 export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): number | null {
   const counted = { count: 0, entryCount: 0, payloadBytes: 0 };
-  const isRight = countInto(counted, bytes) && counted.count === count &&
+  const isValid = countInto(counted, bytes) && counted.count === count &&
     counted.entryCount === entryCount;
-  return isRight ? counted.payloadBytes : null;
+  return isValid ? counted.payloadBytes : null;
 }
 
 /**

@@ -78,11 +78,11 @@ export interface LocatedFrames {
  * `Promise.withResolvers()` or an object that avoids the promise. Exactly one method is called, once, and only after
  * the append call has returned.
  *
- * ⛔ A log calls `resolve` synchronously within a commit cycle, in append order. It may append again, but must not
- * throw. The log calls `reject` after it has rolled back the records.
+ * ⛔ A log calls `resolve` synchronously within a commit cycle, in append order. `resolve` may append again, but must
+ * not throw. The log calls `reject` after it has rolled back the records.
  */
 export interface AppendWaiter {
-  /** The batch meets the log's durability mode. `first` is the start of the batch, which for a log is a position. */
+  /** Called once the batch meets the log's durability mode. For a log, `first` is the position of its first record. */
   resolve(first: number): void;
   reject(error: unknown): void;
 }
@@ -145,7 +145,8 @@ export interface Log {
    */
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult>;
   /**
-   * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if only `read` can get them.
+   * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if the records are not in an
+   * extent yet, in which case the caller must use `read`.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
@@ -171,7 +172,7 @@ export interface Log {
   /**
    * Marks the log as complete. Appends then fail with `LogClosedError` until `truncateTail` removes records. During
    * later calls of `LogStore.erase`, the store frees the log's unused space and moves the log to the cold list.
-   * ⚠ The seal is not persistent until then. After a restart, call this again if `isSealed` is false.
+   * ⚠ The seal is persistent only after that move. After a restart, call this again if `isSealed` is false.
    */
   seal(): void;
 }

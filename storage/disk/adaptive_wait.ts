@@ -40,9 +40,9 @@ export class AdaptiveWait {
    * Records a wait, and whether the commit completed during it. Usually returns `null`. When it is time to yield to the
    * event loop, returns a promise that the commit must also await.
    */
-  recordWait(wasSeen: boolean): Promise<void> | null {
+  recordWait(hasCompleted: boolean): Promise<void> | null {
     this.#waitedMs = this.#clock.nowMs();
-    if (!wasSeen) {
+    if (!hasCompleted) {
       this.#commitsToSkip = COMMITS_SKIPPED;
       return null;
     }

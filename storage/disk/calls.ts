@@ -9,7 +9,7 @@ import fs from "node:fs";
 import { diskErrorFrom } from "./disk_errors.ts";
 
 /** Writes `bytes[start, end)` at `fileOffset`, continuing after short writes. Throws the unwrapped system error. */
-export function writeWhole(
+export function writeFully(
   fd: number,
   range: { bytes: Uint8Array; start: number; end: number; fileOffset: number },
 ): void {

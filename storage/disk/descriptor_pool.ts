@@ -37,10 +37,10 @@ export class DescriptorPool {
     acquire(transfers, files);
     let opening: Promise<void>[] | null = null;
     for (const { file } of transfers) {
-      if ((file as OpenFile).isIdle) (opening ??= []).push(this.#wake(file as OpenFile));
+      if ((file as OpenFile).isIdle) (opening ??= []).push(this.#reopenIdle(file as OpenFile));
     }
     for (const file of files as readonly OpenFile[]) {
-      if (file.isIdle) (opening ??= []).push(this.#wake(file));
+      if (file.isIdle) (opening ??= []).push(this.#reopenIdle(file));
     }
     if (opening === null) return undefined;
     return Promise.allSettled(opening).then((results) => {
@@ -93,7 +93,7 @@ export class DescriptorPool {
     return true;
   }
 
-  #wake(file: OpenFile): Promise<void> {
+  #reopenIdle(file: OpenFile): Promise<void> {
     let opening = this.#opening.get(file);
     if (opening === undefined) {
       opening = this.#reopenOrReplace(file).then((descriptors) => {

@@ -20,7 +20,7 @@ import {
 import type { Shim } from "../../ffi/mod.ts";
 import { CHECKPOINT_NAMES, isCheckpoint, isLostSector } from "../layout/mod.ts";
 import { type Crc32c, crc32cByTables } from "../common/mod.ts";
-import { closeDescriptor, openDescriptor, settle, syncDirectory, writeWhole } from "./calls.ts";
+import { closeDescriptor, openDescriptor, settle, syncDirectory, writeFully } from "./calls.ts";
 import { DescriptorPool } from "./descriptor_pool.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
@@ -36,7 +36,7 @@ const ZEROES_BYTES = 1 << 20;
 /** The unit of `st_blocks`, in bytes. */
 const STAT_BLOCK_BYTES = 512;
 /** Maximum number of files that a bulk operation has open at a time. */
-const FILES_AT_ONCE = 64;
+const FILES_PER_BATCH = 64;
 /** Number of attempts for a rollback, so that it tolerates one failed system call. */
 const ROLLBACK_ATTEMPTS = 2;
 /** Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as ENOTSUP. */
@@ -89,9 +89,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     this.#lock = options.lock;
     const { directory, lock } = options;
     this.#small = new SmallFiles(directory, {
-      mustTakeChanges: () => {
-        lock.mustBeIn(directory);
-        this.mustTakeChanges();
+      assertWritable: () => {
+        lock.assertLocked(directory);
+        this.assertWritable();
       },
       recordFailure: (error) => this.recordFailure(error),
     });
@@ -113,7 +113,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       for (const entry of await fs.promises.readdir(this.directory, { withFileTypes: true })) {
         // A file that was moved to a larger disk may be replaced by a symbolic link.
         const mayBeFile = entry.isFile() || entry.isSymbolicLink();
-        if (!mayBeFile || !isOurs(entry.name)) continue;
+        if (!mayBeFile || !isOwnFile(entry.name)) continue;
         try {
           // Use the synchronous call: dispatching to another thread takes ten times as long.
           const { isFile, size } = Deno.statSync(this.#path(entry.name));
@@ -138,16 +138,16 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   async openIdle(names: readonly string[], { onFile, tailBytes }: IdleOpenOptions): Promise<void> {
-    const buffer = new Uint8Array(FILES_AT_ONCE * tailBytes);
-    for (let from = 0; from < names.length; from += FILES_AT_ONCE) {
+    const buffer = new Uint8Array(FILES_PER_BATCH * tailBytes);
+    for (let from = 0; from < names.length; from += FILES_PER_BATCH) {
       const reads: DiskRead[] = [];
       try {
-        for (const name of names.slice(from, from + FILES_AT_ONCE)) {
-          const file = this.#openToPeek(name), bufferOffset = reads.length * tailBytes;
+        for (const name of names.slice(from, from + FILES_PER_BATCH)) {
+          const file = this.#openReadOnly(name), bufferOffset = reads.length * tailBytes;
           const fileOffset = Math.max(0, file.sizeBytes - tailBytes);
           reads.push({ file, fileOffset, buffer, bufferOffset, length: tailBytes, got: 0 });
         }
-        await this.#readUnlessLost(reads);
+        await this.#readSkippingLostSectors(reads);
       } finally {
         for (const { file } of reads) {
           closeDescriptor(file.handle);
@@ -162,7 +162,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /** Opens a file with a single read-only descriptor. */
-  #openToPeek(name: string): OpenFile {
+  #openReadOnly(name: string): OpenFile {
     checkName(name);
     try {
       const path = this.#path(name), { blocks, size: sizeBytes } = Deno.statSync(path);
@@ -175,13 +175,13 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /** Performs the reads, and sets `got` to −1 for those that hit an unreadable sector. */
-  async #readUnlessLost(reads: readonly DiskRead[]): Promise<void> {
+  async #readSkippingLostSectors(reads: readonly DiskRead[]): Promise<void> {
     try {
       await this.read(reads);
     } catch (error) {
       if (!isLostSector(error)) throw error;
       if (reads.length === 1) reads[0]!.got = -1;
-      else for (const read of reads) await this.#readUnlessLost([read]);
+      else for (const read of reads) await this.#readSkippingLostSectors([read]);
     }
   }
 
@@ -199,9 +199,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       return fd;
     };
     try {
-      if (create) this.#lock.mustBeIn(this.directory);
-      const making = create ? O_CREAT | (mustBeNew ? O_EXCL : 0) : 0;
-      const handle = await openOne(access | making);
+      if (create) this.#lock.assertLocked(this.directory);
+      const createFlags = create ? O_CREAT | (mustBeNew ? O_EXCL : 0) : 0;
+      const handle = await openOne(access | createFlags);
       const directFd = this.#isReadOnly ? null : await this.openDirect(path);
       if (directFd !== null) opened.push(directFd);
       const syncFd = this.#isReadOnly ? null : directFd ?? await openOne(O_RDWR);
@@ -214,7 +214,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       return { handle, directFd, syncFd, id, sizeBytes, isSparse };
     } catch (error) {
       for (const fd of opened) closeDescriptor(fd);
-      // Otherwise every failed attempt on a full disk would leave an empty file.
+      // Delete the new file. Otherwise every failed attempt on a full disk would leave an empty file.
       if (mustBeNew && opened.length > 0) await fs.promises.rm(path).catch(() => {});
       throw diskErrorFrom(error, "open", name);
     }
@@ -223,13 +223,13 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   async allocate(diskFile: DiskFile, sizeBytes: number, tail?: Uint8Array): Promise<void> {
     const file = diskFile as OpenFile;
     const formerBytes = file.sizeBytes;
-    this.mustTakeChanges();
+    this.assertWritable();
     await this.descriptors.acquire([], [file]);
     try {
       await this.#resize(file, sizeBytes);
       if (tail !== undefined) {
         const fileOffset = sizeBytes - tail.length;
-        writeWhole(file.handle, { bytes: tail, start: 0, end: tail.length, fileOffset });
+        writeFully(file.handle, { bytes: tail, start: 0, end: tail.length, fileOffset });
       }
       await settle((done) => fs.fdatasync(file.handle, done)).catch((error) => {
         // Some file systems report ENOSPC only at sync. Only the tail was written, so this failure is not fatal.
@@ -248,7 +248,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   async punchHole(range: DiskRange): Promise<boolean> {
-    this.mustTakeChanges();
+    this.assertWritable();
     await this.descriptors.acquire([], [range.file]);
     try {
       return await punchHole(range);
@@ -260,7 +260,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   async fillHole(range: DiskRange): Promise<void> {
     const { file, fileOffset, length } = range;
-    this.mustTakeChanges();
+    this.assertWritable();
     await this.descriptors.acquire([], [file]);
     try {
       if (await allocateRange(range)) return;
@@ -276,11 +276,11 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   async write(writes: readonly DiskWrite[]): Promise<void> {
-    this.mustTakeChanges();
+    this.assertWritable();
     const opening = this.descriptors.acquire(writes, []);
     if (opening !== undefined) await opening;
     try {
-      for (const write of writes) this.writeHere(write);
+      for (const write of writes) this.writeOnMainThread(write);
     } finally {
       markWritten(writes);
       release(writes, []);
@@ -292,10 +292,10 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
    * ⛔ Must not use the descriptor that commits sync. The kernel reports a writeback error once per descriptor, so with
    * a shared descriptor, this call or a commit could consume the error and let the other succeed.
    */
-  async sync(given: readonly DiskFile[]): Promise<void> {
-    this.mustTakeChanges();
+  async sync(requested: readonly DiskFile[]): Promise<void> {
+    this.assertWritable();
     // Skip idle files, which are already synced. Reopening one could hit the descriptor limit and fail the store.
-    const files = (given as readonly OpenFile[]).filter(({ isIdle }) => !isIdle);
+    const files = (requested as readonly OpenFile[]).filter(({ isIdle }) => !isIdle);
     acquire([], files);
     try {
       for (const file of files) {
@@ -303,7 +303,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
         await settle((done) => fs.fdatasync(syncFd!, done)).catch((error) => {
           throw this.recordFailure(diskErrorFrom(error, "sync", name));
         });
-        this.mustTakeChanges();
+        this.assertWritable();
         file.syncedChanges = Math.max(file.syncedChanges, changes);
       }
     } finally {
@@ -312,9 +312,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   async reload(files: readonly DiskFile[]): Promise<void> {
-    this.mustTakeChanges();
-    for (let from = 0; from < files.length; from += FILES_AT_ONCE) {
-      const some = files.slice(from, from + FILES_AT_ONCE);
+    this.assertWritable();
+    for (let from = 0; from < files.length; from += FILES_PER_BATCH) {
+      const some = files.slice(from, from + FILES_PER_BATCH);
       await this.descriptors.acquire([], some);
       try {
         await this.sync(some);
@@ -340,9 +340,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   async remove(name: string): Promise<void> {
     checkName(name);
-    this.mustTakeChanges();
+    this.assertWritable();
     try {
-      this.#lock.mustBeIn(this.directory);
+      this.#lock.assertLocked(this.directory);
       const moved = await linkedFile(this.#path(name));
       if (moved !== null) this.#linkTargets.set(name, moved);
       await this.#small.remove(name);
@@ -387,7 +387,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
    * ⛔ Throws if any sync has failed. The kernel reports such an error only once, and later syncs of the file or
    * directory succeed. The disk therefore latches the error and rejects all further modifications.
    */
-  protected mustTakeChanges(): void {
+  protected assertWritable(): void {
     if (this.#failedSync !== null) throw this.#failedSync;
   }
 
@@ -398,10 +398,10 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /** Writes synchronously. This is cheapest, because Deno runs positional writes on the main thread anyway. */
-  protected writeHere({ file, buffer, bufferOffset, length, fileOffset }: DiskWrite): void {
+  protected writeOnMainThread({ file, buffer, bufferOffset, length, fileOffset }: DiskWrite): void {
     const end = bufferOffset + length;
     try {
-      writeWhole(file.handle, { bytes: buffer, start: bufferOffset, end, fileOffset });
+      writeFully(file.handle, { bytes: buffer, start: bufferOffset, end, fileOffset });
     } catch (error) {
       throw diskErrorFrom(error, "write", file.name);
     }
@@ -465,7 +465,7 @@ async function writeZeroes(fd: number, from: number, to: number): Promise<void> 
   const zeroes = new Uint8Array(Math.min(ZEROES_BYTES, to - from));
   for (let at = from; at < to; at += zeroes.length) {
     const end = Math.min(zeroes.length, to - at);
-    writeWhole(fd, { bytes: zeroes, start: 0, end, fileOffset: at });
+    writeFully(fd, { bytes: zeroes, start: 0, end, fileOffset: at });
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
 }
@@ -477,7 +477,7 @@ async function writeZeroes(fd: number, from: number, to: number): Promise<void> 
 export async function removeLeftovers(directory: string): Promise<void> {
   for (const name of CHECKPOINT_NAMES) {
     const path = `${directory}/${name}${TEMPORARY_SUFFIX}`;
-    const stat = await fs.promises.lstat(path).catch(unlessGone);
+    const stat = await fs.promises.lstat(path).catch(nullIfMissing);
     if (stat?.isFile() && await hasIndex(directory)) await fs.promises.rm(path);
   }
 }
@@ -491,15 +491,15 @@ export async function hasIndex(directory: string): Promise<boolean> {
   return false;
 }
 
-function isOurs(name: string): boolean {
+function isOwnFile(name: string): boolean {
   return name !== LOCK_FILE && !name.endsWith(TEMPORARY_SUFFIX);
 }
 
 function checkName(name: string): void {
-  assert(NAME_PATTERN.test(name) && isOurs(name), `"${name}" must be a valid file name`);
+  assert(NAME_PATTERN.test(name) && isOwnFile(name), `"${name}" must be a valid file name`);
 }
 
-function unlessGone(error: NodeJS.ErrnoException): null {
+function nullIfMissing(error: NodeJS.ErrnoException): null {
   if (error.code === "ENOENT") return null;
   throw error;
 }
@@ -507,6 +507,6 @@ function unlessGone(error: NodeJS.ErrnoException): null {
 /** Resolves a symbolic link to a file. Returns `null` if the path is not a link or its target is not a file. */
 async function linkedFile(path: string): Promise<string | null> {
   const { lstat, realpath, stat } = fs.promises;
-  if (!(await lstat(path).catch(unlessGone))?.isSymbolicLink()) return null;
-  return (await stat(path).catch(unlessGone))?.isFile() ? await realpath(path) : null;
+  if (!(await lstat(path).catch(nullIfMissing))?.isSymbolicLink()) return null;
+  return (await stat(path).catch(nullIfMissing))?.isFile() ? await realpath(path) : null;
 }

@@ -12,8 +12,8 @@
 export const LOCK_FILE = "LOCK";
 
 /** Maximum wait for the second lock, in milliseconds. A killed process does not release both locks atomically. */
-const DYING_MS_MAX = 500;
-const DYING_STEP_MS = 10;
+const LOCK_WAIT_MS_MAX = 500;
+const LOCK_RETRY_MS = 10;
 
 /** Holds the locks on a data directory until `release` is called. */
 export class DirectoryLock {
@@ -51,10 +51,10 @@ export class DirectoryLock {
    * Throws unless `path` is still the directory that was locked. If it was replaced and another process uses it, our
    * writes by path would destroy that process's data. The lock file is checked only if the directory is not locked.
    */
-  mustBeIn(path: string): void {
+  assertLocked(path: string): void {
     const held = (this.#directory ?? this.#file)?.statSync();
-    const there = statAt(this.#directory === null ? `${path}/${LOCK_FILE}` : path);
-    if (there !== null && there.ino === held?.ino && there.dev === held.dev) return;
+    const current = statAt(this.#directory === null ? `${path}/${LOCK_FILE}` : path);
+    if (current !== null && current.ino === held?.ino && current.dev === held.dev) return;
     throw new Error(`${path} was emptied or replaced while this process was using it`);
   }
 
@@ -97,9 +97,9 @@ async function tryDirectory(path: string): Promise<Deno.FsFile | "taken" | null>
   let directory: Deno.FsFile | null = null;
   try {
     directory = await Deno.open(path, { read: true });
-    for (let waitedMs = 0; waitedMs <= DYING_MS_MAX; waitedMs += DYING_STEP_MS) {
+    for (let waitedMs = 0; waitedMs <= LOCK_WAIT_MS_MAX; waitedMs += LOCK_RETRY_MS) {
       if (await directory.tryLock(true)) return directory;
-      await new Promise<void>((resolve) => setTimeout(resolve, DYING_STEP_MS));
+      await new Promise<void>((resolve) => setTimeout(resolve, LOCK_RETRY_MS));
     }
   } catch {
     directory?.close();

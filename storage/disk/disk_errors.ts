@@ -23,7 +23,7 @@ const CODES: Record<string, DiskError["code"]> = {
   EIO: "Io",
 };
 
-const SENTENCES: Record<DiskError["code"], string> = {
+const DESCRIPTIONS: Record<DiskError["code"], string> = {
   NotFound: "it does not exist",
   Exists: "it already exists",
   NoSpace: "no space left: the disk is full, or a quota or limit was reached",
@@ -46,7 +46,7 @@ export function diskError(
     op,
     code,
     file,
-    `Can't ${op} ${what}: ${SENTENCES[code]} (${systemError}).`,
+    `Can't ${op} ${what}: ${DESCRIPTIONS[code]} (${systemError}).`,
     options,
   );
 }

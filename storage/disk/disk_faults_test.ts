@@ -454,7 +454,7 @@ Deno.test({
       const program = `
         import * as fs from "node:fs";
         import { SmallFiles } from ${JSON.stringify(import.meta.resolve("./small_files.ts"))};
-        const owner = { mustTakeChanges: () => {}, recordFailure: (error) => error };
+        const owner = { assertWritable: () => {}, recordFailure: (error) => error };
         const files = new SmallFiles(${JSON.stringify(directory)}, owner);
         // Otherwise Deno may open its signal descriptor later, and panics if none is available.
         const listener = () => {};
@@ -655,7 +655,7 @@ testBackends(
     for (const first of ["commit", "sync"] as const) {
       await onVolume(backend, async (disk, { file, volume }) => {
         // Otherwise the second call would always fail.
-        Object.assign(disk, { mustTakeChanges: () => {} });
+        Object.assign(disk, { assertWritable: () => {} });
         const calls = { commit: () => disk.commit([], [file]), sync: () => disk.sync([file]) };
         const second = first === "commit" ? "sync" : "commit";
         await volume.refuseNewBlocks();

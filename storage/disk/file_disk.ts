@@ -18,7 +18,7 @@ import { diskErrorFrom } from "./disk_errors.ts";
 import { onCommitEnded, onCommitStarted, release } from "./open_file.ts";
 
 /** Maximum number of concurrent reads in the thread pool, per call. */
-const READS_AT_ONCE = 8;
+const READ_CONCURRENCY = 8;
 
 /** A {@link Disk} based on `node:fs`. Created by `openDisk`. */
 export class FileDisk extends DirectoryDisk implements Disk {
@@ -31,7 +31,7 @@ export class FileDisk extends DirectoryDisk implements Disk {
 
   async commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     assert(!this.#committing, "only one commit may be in flight");
-    this.mustTakeChanges();
+    this.assertWritable();
     const opening = this.descriptors.acquire(writes, syncs);
     this.#committing = true;
     if (opening !== undefined) {
@@ -43,7 +43,7 @@ export class FileDisk extends DirectoryDisk implements Disk {
     let isDone = false;
     onCommitStarted(syncs);
     try {
-      for (const write of writes) this.writeHere(write);
+      for (const write of writes) this.writeOnMainThread(write);
       // Wait for all syncs even if one fails, so that none is still in flight when the commit returns.
       const synced = await Promise.allSettled(
         syncs.map((file) => settle((done) => fs.fdatasync(file.handle, done))),
@@ -71,13 +71,13 @@ export class FileDisk extends DirectoryDisk implements Disk {
         while (next < reads.length && failed === null) {
           const read = reads[next++]!;
           try {
-            read.got = await readWhole(read);
+            read.got = await readFully(read);
           } catch (error) {
             failed ??= diskErrorFrom(error, "read", read.file.name);
           }
         }
       };
-      await Promise.all(Array.from({ length: Math.min(READS_AT_ONCE, reads.length) }, work));
+      await Promise.all(Array.from({ length: Math.min(READ_CONCURRENCY, reads.length) }, work));
       if (failed !== null) throw failed;
     } finally {
       release(reads, []);
@@ -85,7 +85,7 @@ export class FileDisk extends DirectoryDisk implements Disk {
   }
 }
 
-async function readWhole(read: DiskRead): Promise<number> {
+async function readFully(read: DiskRead): Promise<number> {
   let got = 0;
   while (got < read.length) {
     const count = await new Promise<number>((resolve, reject) =>

@@ -16,7 +16,7 @@ const CHECK_INTERVAL_MS = 2000;
 /** Maximum number of files per check. A large store is covered over several checks. */
 const FILES_PER_CHECK = 100;
 /** Errors that indicate a missing file. ESTALE means that it was deleted on a network file system's server. */
-const GONE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
+const MISSING_FILE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
 
 /** Returns the id of an open file, or `null` if the file system has no stable inode numbers. */
 export async function fileIdOf(fd: number, path: string): Promise<FileId | null> {
@@ -33,7 +33,7 @@ export class NameWatch {
   readonly #afterCheck: () => Promise<void>;
   readonly #timer: ReturnType<typeof setInterval>;
   #onLost!: (error: DiskError) => void;
-  #looking: Promise<void> | null = null;
+  #checking: Promise<void> | null = null;
   /** Start index of the next check. Idle files rotate separately, so that they don't delay checks of active files. */
   readonly #next = { used: 0, idle: 0 };
 
@@ -48,20 +48,20 @@ export class NameWatch {
     this.#afterCheck = afterCheck;
     this.lost = new Promise((resolve) => this.#onLost = resolve);
     this.#timer = setInterval(() => {
-      this.#looking ??= this.#check().finally(() => this.#looking = null);
+      this.#checking ??= this.#check().finally(() => this.#checking = null);
     }, CHECK_INTERVAL_MS);
     this.#timer.unref();
   }
 
   async stop(): Promise<void> {
     clearInterval(this.#timer);
-    await this.#looking;
+    await this.#checking;
   }
 
   async #check(): Promise<void> {
     for (const file of [...this.#nextFiles("used"), ...this.#nextFiles("idle")]) {
       // The store itself may have closed and deleted the file during the check.
-      if (await this.#isThere(file) || file.closed) continue;
+      if (await this.#isAtPath(file) || file.closed) continue;
       clearInterval(this.#timer);
       return this.#onLost(
         new DiskError(
@@ -81,12 +81,12 @@ export class NameWatch {
     return files.slice(this.#next[kind], this.#next[kind] += FILES_PER_CHECK);
   }
 
-  async #isThere({ id, name }: OpenFile): Promise<boolean> {
+  async #isAtPath({ id, name }: OpenFile): Promise<boolean> {
     try {
       const found = await fs.promises.stat(`${this.#directory}/${name}`);
       return id === null || isSame(id, found);
     } catch (error) {
-      return !GONE_ERRORS.includes((error as NodeJS.ErrnoException).code ?? "");
+      return !MISSING_FILE_ERRORS.includes((error as NodeJS.ErrnoException).code ?? "");
     }
   }
 }

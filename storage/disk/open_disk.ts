@@ -46,7 +46,7 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
   const { disableUring = false, isReadOnly = false, shimPath, watcher = null } = options;
   // Make the path absolute, because the program may change its working directory later.
   const directory = resolve(options.directory);
-  const lock = await takeDirectory(directory, isReadOnly);
+  const lock = await lockDirectory(directory, isReadOnly);
   try {
     if (!isReadOnly) await removeLeftovers(directory);
     const opened = await openShim(shimPath === undefined ? {} : { path: shimPath });
@@ -67,7 +67,7 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
 }
 
 /** Creates the directory if necessary, checks that it is usable, and locks it. */
-async function takeDirectory(directory: string, isReadOnly: boolean): Promise<DirectoryLock> {
+async function lockDirectory(directory: string, isReadOnly: boolean): Promise<DirectoryLock> {
   let lock: DirectoryLock | null;
   try {
     if (!isReadOnly) await makeDirectory(directory);
@@ -99,7 +99,7 @@ async function takeDirectory(directory: string, isReadOnly: boolean): Promise<Di
  */
 export async function makeDirectory(directory: string, { mode = 0o700 } = {}): Promise<void> {
   const parent = dirname(directory);
-  if (parent === directory || await isThere(directory)) return;
+  if (parent === directory || await exists(directory)) return;
   await makeDirectory(parent, { mode: 0o777 });
   // Also sync before mkdir: if syncs fail here, the next start must not find the directory and assume it is durable.
   await syncDirectory(parent);
@@ -107,7 +107,7 @@ export async function makeDirectory(directory: string, { mode = 0o700 } = {}): P
   await syncDirectory(parent);
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   try {
     await Deno.stat(path);
     return true;

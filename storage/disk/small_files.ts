@@ -1,25 +1,25 @@
 /**
- * Small files that are replaced atomically. Files that this process wrote stay open, so that it can restore them if
- * they are deleted externally. Without them, the data would be unreadable after a restart.
+ * Small files, such as checkpoints, that are replaced atomically. The store is unreadable after a restart without them.
+ * This process therefore keeps the files that it wrote open, in order to restore them if they are deleted externally.
  *
  * @module
  */
 
 import fs from "node:fs";
 import type { DiskError } from "../../world/mod.ts";
-import { closeDescriptor, openDescriptor, settle, writeWhole } from "./calls.ts";
+import { closeDescriptor, openDescriptor, settle, writeFully } from "./calls.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 
 /** File name suffix of a file that is still being written. */
 export const TEMPORARY_SUFFIX = ".tmp";
 
 /** Larger files are written on another thread. For smaller ones, dispatching takes longer than the write. */
-const WRITE_HERE_BYTES_MAX = 64 * 1024;
+const INLINE_WRITE_BYTES_MAX = 64 * 1024;
 
 /** Callbacks of the disk that owns the files. */
 export interface SmallFilesOwner {
   /** Throws if the directory was replaced or a sync has failed. */
-  mustTakeChanges(): void;
+  assertWritable(): void;
   /** Called for every failure. Returns the error to throw. */
   recordFailure(error: DiskError): DiskError;
 }
@@ -40,16 +40,16 @@ export class SmallFiles {
 
   /** Replaces a file, atomically and durably. @throws {DiskError} */
   write(name: string, bytes: Uint8Array): Promise<void> {
-    return this.#inTurn(() => this.#write(name, bytes));
+    return this.#enqueue(() => this.#write(name, bytes));
   }
 
   /** Rewrites files that were deleted externally. After a failure, the next check retries. */
   async restore(): Promise<void> {
     for (const name of [...this.#written.keys()]) {
-      if (await this.#isThere(name)) continue;
-      await this.#inTurn(async () => {
+      if (await this.#exists(name)) continue;
+      await this.#enqueue(async () => {
         const fd = this.#written.get(name);
-        if (fd !== undefined) await this.#write(name, readWhole(fd));
+        if (fd !== undefined) await this.#write(name, readFully(fd));
       }).catch(() => {});
     }
   }
@@ -58,21 +58,21 @@ export class SmallFiles {
   remove(name: string): Promise<void> {
     const unlink = () => fs.promises.rm(`${this.#directory}/${name}`, { force: true });
     if (!this.#written.has(name)) return unlink();
-    return this.#inTurn(() => unlink().then(() => this.#keep(name, null)));
+    return this.#enqueue(() => unlink().then(() => this.#setDescriptor(name, null)));
   }
 
   async close(): Promise<void> {
     await this.#last;
-    for (const name of [...this.#written.keys()]) this.#keep(name, null);
+    for (const name of [...this.#written.keys()]) this.#setDescriptor(name, null);
   }
 
   /** Returns true unless the file is known to be missing, so that other errors cause no rewrite. */
-  #isThere(name: string): Promise<boolean> {
+  #exists(name: string): Promise<boolean> {
     return fs.promises.stat(`${this.#directory}/${name}`)
       .then(() => true, (error) => error.code !== "ENOENT");
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #enqueue(work: () => Promise<void>): Promise<void> {
     const done = this.#last.then(work);
     this.#last = done.catch(() => {});
     return done;
@@ -85,33 +85,33 @@ export class SmallFiles {
     let fd: number | null = null;
     let directory: number | null = null;
     try {
-      this.#owner.mustTakeChanges();
+      this.#owner.assertWritable();
       const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
       const opened = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
       // Use `Deno.writeFile`, because `fs.write` would also run on this thread.
-      if (bytes.length > WRITE_HERE_BYTES_MAX) {
+      if (bytes.length > INLINE_WRITE_BYTES_MAX) {
         await Deno.writeFile(temporary, bytes, { create: false });
-      } else writeWhole(opened, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
+      } else writeFully(opened, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
       // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.
       await settle((done) => fs.fsync(opened, done));
       // ⛔ Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
       const parent = directory = await openDescriptor(this.#directory, O_RDONLY);
       await fs.promises.rename(temporary, path);
-      this.#keep(name, opened);
+      this.#setDescriptor(name, opened);
       fd = null;
       op = "sync";
       await settle((done) => fs.fsync(parent, done));
     } catch (error) {
       // Delete the temporary file only if we opened it. It may belong to a process that replaced the directory.
-      const isOurs = fd !== null;
-      if (isOurs) await fs.promises.rm(temporary, { force: true }).catch(() => {});
+      const isOwnFile = fd !== null;
+      if (isOwnFile) await fs.promises.rm(temporary, { force: true }).catch(() => {});
       throw this.#owner.recordFailure(diskErrorFrom(error, op, name));
     } finally {
       for (const open of [fd, directory]) if (open !== null) closeDescriptor(open);
     }
   }
 
-  #keep(name: string, fd: number | null): void {
+  #setDescriptor(name: string, fd: number | null): void {
     const former = this.#written.get(name);
     if (fd === null) this.#written.delete(name);
     else this.#written.set(name, fd);
@@ -119,7 +119,7 @@ export class SmallFiles {
   }
 }
 
-function readWhole(fd: number): Uint8Array {
+function readFully(fd: number): Uint8Array {
   const bytes = new Uint8Array(fs.fstatSync(fd).size);
   for (let at = 0; at < bytes.length;) {
     const got = fs.readSync(fd, bytes, at, bytes.length - at, at);

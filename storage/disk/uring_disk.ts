@@ -60,11 +60,11 @@ const CACHED_READS_MAX = 16;
 /** A commit up to this size goes through the page cache if it does not sync. */
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
 /** Maximum size of an inline commit. Larger commits are faster in chunks, on another thread. */
-const SHORT_COMMIT_BYTES_MAX = 512 * 1024;
+const INLINE_COMMIT_BYTES_MAX = 512 * 1024;
 /** Minimum size of an uncached copy. Smaller copies are not worth a shim call. */
 const UNCACHED_COPY_BYTES_MIN = 4 * 1024;
 /** Maximum time that the main thread blocks on an inline commit, in microseconds. */
-const SHORT_COMMIT_WAIT_US_MAX = 200;
+const INLINE_COMMIT_WAIT_US_MAX = 200;
 
 const EINTR = 4;
 const EAGAIN = 11;
@@ -89,7 +89,7 @@ interface WaitingReads {
   resolve: () => void;
   reject: (error: unknown) => void;
   /** Whether the call was part of a failed batch, and must be retried in a batch of its own. */
-  alone: boolean;
+  needsOwnBatch: boolean;
 }
 
 /** A {@link Disk} based on io_uring. Owns the rings. Created by `openDisk`. */
@@ -104,7 +104,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   #writer: Worker | null = null;
   #readers = 0;
   /** `null` if the kernel is too old. */
-  readonly #shortCommits: ShortCommits | null;
+  readonly #inlineCommits: InlineCommits | null;
   /** Whether direct writes are enabled. False after one was rejected, or if the file system lacks `fallocate`. */
   #direct = true;
   #waiting: WaitingReads[] = [];
@@ -132,7 +132,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
       soon: (task: () => void) => void setImmediate(task),
     };
     const writer = options.isReadOnly ? null : options.shim.openWriter();
-    this.#shortCommits = writer && new ShortCommits({ writer, watcher: options.watcher, clock });
+    this.#inlineCommits = writer && new InlineCommits({ writer, watcher: options.watcher, clock });
   }
 
   newBuffer(lengthBytes: number): Uint8Array {
@@ -149,7 +149,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     let opening: Promise<void> | undefined;
     try {
       assert(this.#committing === null, "only one commit may be in flight");
-      this.mustTakeChanges();
+      this.assertWritable();
       opening = this.descriptors.acquire(writes, syncs);
     } catch (error) {
       return Promise.reject(error);
@@ -164,9 +164,9 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     onCommitStarted(syncs);
-    if (this.#shortCommits === null || !this.#direct) return this.#commitLarge(writes, syncs);
+    if (this.#inlineCommits === null || !this.#direct) return this.#commitLarge(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const isShort = this.#shortCommits.start(writes, syncs, (outcome) => {
+    const isShort = this.#inlineCommits.start(writes, syncs, (outcome) => {
       if (outcome === "repeat") return void this.#commitLarge(writes, syncs).then(resolve, reject);
       this.#release(writes, syncs, outcome === "done");
       if (outcome === "done") return resolve();
@@ -184,7 +184,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
    * commit's stale cached bytes, and reports that as a failed sync (EIO).
    */
   override async write(writes: readonly DiskWrite[]): Promise<void> {
-    this.mustTakeChanges();
+    this.assertWritable();
     const committed = this.#committed;
     const busy = new Set(this.#committing?.map(({ file }) => file));
     const opening = this.descriptors.acquire(writes, []);
@@ -206,7 +206,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     const writer = this.#writer ??= this.#openWriter();
     if (writer === null) {
       // No memory or descriptor is available for another ring, so write synchronously.
-      for (const write of writes) this.writeHere(write);
+      for (const write of writes) this.writeOnMainThread(write);
       return;
     }
     const { ring, job } = writer;
@@ -224,13 +224,13 @@ export class UringDisk extends DirectoryDisk implements Disk {
     if (opening !== undefined) await opening;
     if (this.#maybeReadCached(reads)) return release(reads, []);
     await new Promise<void>((resolve, reject) => {
-      this.#waiting.push({ reads, resolve, reject, alone: false });
+      this.#waiting.push({ reads, resolve, reject, needsOwnBatch: false });
       this.#maybeRead();
     });
   }
 
   protected override closeBackend(): void {
-    this.#shortCommits?.close();
+    this.#inlineCommits?.close();
     this.#commitRing.close();
     this.#writer?.ring.close();
     for (const { ring } of this.#idleReaders) ring.close();
@@ -290,8 +290,8 @@ export class UringDisk extends DirectoryDisk implements Disk {
   /** Attempts the reads from the page cache. For small reads, this is cheaper than waking another thread. */
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
     const lengthBytes = lengthOf(reads);
-    const isAlone = this.#idleReaders.length === this.#readers;
-    const limitBytes = isAlone ? SINGLE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
+    const isOnlyRead = this.#idleReaders.length === this.#readers;
+    const limitBytes = isOnlyRead ? SINGLE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
     if (reads.length > CACHED_READS_MAX || lengthBytes > limitBytes) return false;
     const job = this.#cachedJob;
     job.clear();
@@ -326,10 +326,10 @@ export class UringDisk extends DirectoryDisk implements Disk {
   #takeWaiting(): WaitingReads[] {
     let calls = 1;
     let transfers = this.#waiting[0]!.reads.length;
-    while (calls < this.#waiting.length && !this.#waiting[calls - 1]!.alone) {
-      const { reads, alone } = this.#waiting[calls]!;
+    while (calls < this.#waiting.length && !this.#waiting[calls - 1]!.needsOwnBatch) {
+      const { reads, needsOwnBatch } = this.#waiting[calls]!;
       transfers += reads.length;
-      if (alone || transfers > READ_RING_ENTRIES) break;
+      if (needsOwnBatch || transfers > READ_RING_ENTRIES) break;
       calls++;
     }
     return this.#waiting.splice(0, calls);
@@ -346,7 +346,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     this.#idleReaders.push(reader);
     if (failure !== null && batch.length > 1) {
       // One bad block must not fail the other calls in its batch, so retry each call separately.
-      this.#waiting.unshift(...batch.map((call) => ({ ...call, alone: true })));
+      this.#waiting.unshift(...batch.map((call) => ({ ...call, needsOwnBatch: true })));
     } else {
       let index = 0;
       for (const { reads, resolve, reject } of batch) {
@@ -361,17 +361,17 @@ export class UringDisk extends DirectoryDisk implements Disk {
 }
 
 /** The outcome of an inline commit. `repeat` means that it must be retried as a threaded commit. */
-export type ShortOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: number };
+export type InlineOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: number };
 
 /** Runs the inline commits of one `UringDisk`, one at a time. Owns the `DurableWriter`. */
-export class ShortCommits {
+export class InlineCommits {
   readonly #writer: Pick<DurableWriter, "fd" | "start" | "result" | "finished" | "close">;
   /** Set only if there is no watcher. An inline commit is then faster only if the main thread can block on it. */
   readonly #wait: AdaptiveWait | null;
   readonly #unwatch: (() => void) | undefined;
-  #onDone: ((outcome: ShortOutcome) => void) | null = null;
+  #onDone: ((outcome: InlineOutcome) => void) | null = null;
   /** Whether the kernel or the file system has rejected inline commits as unsupported. */
-  #isRefused = false;
+  #isUnsupported = false;
 
   constructor(
     options: {
@@ -390,14 +390,14 @@ export class ShortCommits {
   start(
     writes: readonly DiskWrite[],
     syncs: readonly DiskFile[],
-    onDone: (outcome: ShortOutcome) => void,
+    onDone: (outcome: InlineOutcome) => void,
   ): boolean {
-    if (this.#isRefused || writes.length !== 1 || syncs.length !== 1) return false;
+    if (this.#isUnsupported || writes.length !== 1 || syncs.length !== 1) return false;
     const write = writes[0]!;
     const { handle: fd, directFd } = write.file as OpenFile;
-    if (write.file !== syncs[0] || write.length > SHORT_COMMIT_BYTES_MAX) return false;
+    if (write.file !== syncs[0] || write.length > INLINE_COMMIT_BYTES_MAX) return false;
     if (this.#wait?.mayWait() === false) return false;
-    const waitUs = this.#wait === null ? 0 : SHORT_COMMIT_WAIT_US_MAX;
+    const waitUs = this.#wait === null ? 0 : INLINE_COMMIT_WAIT_US_MAX;
     const files = { fd, directFd: write.throughCache ? null : directFd };
     const result = this.#writer.start(files, write, waitUs);
     if (result === "refused") return false;
@@ -428,13 +428,13 @@ export class ShortCommits {
   }
 
   /** ⛔ A failed sync is never retried. A write is retried only if its error does not indicate a disk fault. */
-  #outcomeOf(result: Exclude<DurableResult, "running">): ShortOutcome {
+  #outcomeOf(result: Exclude<DurableResult, "running">): InlineOutcome {
     if (result === "done") return result;
     if (result === "refused") return "repeat";
     const { op, errno } = result;
     if (op === "sync") return result;
-    if (errno === EINVAL || errno === EOPNOTSUPP) this.#isRefused = true;
-    return this.#isRefused || errno === EINTR || errno === EAGAIN ? "repeat" : result;
+    if (errno === EINVAL || errno === EOPNOTSUPP) this.#isUnsupported = true;
+    return this.#isUnsupported || errno === EINTR || errno === EAGAIN ? "repeat" : result;
   }
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { DurableResult } from "../../ffi/mod.ts";
 import type { DiskWrite } from "../../world/mod.ts";
 import { OpenFile } from "./open_file.ts";
-import { ShortCommits, type ShortOutcome } from "./uring_disk.ts";
+import { InlineCommits, type InlineOutcome } from "./uring_disk.ts";
 
 const BYTES = 4096;
 
@@ -52,18 +52,18 @@ function newScene({ isWatched }: { isWatched: boolean }) {
     },
   };
   const turns: (() => void)[] = [];
-  const commits = new ShortCommits({
+  const commits = new InlineCommits({
     writer,
     watcher: isWatched ? watcher : null,
     clock: { nowMs: () => 0, soon: (task) => void turns.push(task) },
   });
-  const outcomes: ShortOutcome[] = [];
+  const outcomes: InlineOutcome[] = [];
   const start = (file: OpenFile, write = writeTo(file)) =>
     commits.start([write], [file], (outcome) => outcomes.push(outcome));
   return { writer, commits, outcomes, turns, start, ready: () => onReady() };
 }
 
-Deno.test("ShortCommits.start() accepts a single small write to the file that is synced", () => {
+Deno.test("InlineCommits.start() accepts a single small write to the file that is synced", () => {
   const { writer, commits, start } = newScene({ isWatched: true });
   const file = newFile();
   const write = writeTo(file);
@@ -80,7 +80,7 @@ Deno.test("ShortCommits.start() accepts a single small write to the file that is
   assert(start(file));
 });
 
-Deno.test("ShortCommits reports a commit when the watcher polls its result", () => {
+Deno.test("InlineCommits reports a commit when the watcher polls its result", () => {
   const { writer, commits, outcomes, start, ready } = newScene({ isWatched: true });
   const file = newFile();
   ready();
@@ -100,7 +100,7 @@ Deno.test("ShortCommits reports a commit when the watcher polls its result", () 
   assert.throws(ready, /not watched/);
 });
 
-Deno.test("ShortCommits without a watcher waits inline, and on another thread if the write is slow", async () => {
+Deno.test("InlineCommits without a watcher waits inline, and on another thread if the write is slow", async () => {
   const { writer, outcomes, start } = newScene({ isWatched: false });
   const file = newFile();
   writer.atOnce = "done";
@@ -115,7 +115,7 @@ Deno.test("ShortCommits without a watcher waits inline, and on another thread if
   assert(!start(file), "the next one is a long commit");
 });
 
-Deno.test("ShortCommits retries a write whose failure is not a disk error, but never a sync", () => {
+Deno.test("InlineCommits retries a write whose failure is not a disk error, but never a sync", () => {
   const [EINTR, EIO, EAGAIN, EINVAL, ENOSPC] = [4, 5, 11, 22, 28];
   for (
     const { op, errno, isFinal } of [

@@ -7,18 +7,22 @@
  * record, the extent is free again, and no acknowledged record existed only there. If the catalog record survives
  * without the frames, the extent is empty. Space that a record frees is reused only after that record is synced.
  *
- * | bytes | field |
- * | ----- | ----- |
- * | 1 + 4 | kind · log id |
- * | … | 1 log created: name (4 + n), has durability? (1), durability (5, optional) |
- * | … | 2 log deleted |
- * | … | 3 extent added: file (4), start (8), size (8), generation (4), first point (24); then, for the log's |
- * |   | previous extent: new size + 1, or 0 if there is none (8), used bytes (8), last control + 1 (8) |
- * | … | 4 tail truncated: point (24), number of remaining extents (4); then, for the last of them: |
- * |   | size (8), used bytes (8), last control + 1 (8) |
- * | … | 5 head trimmed: point (24), number of removed extents (4) |
- * | … | 6 data: position (8), offset (8), records (4), entries (4), the log's synced position in its extents (8), |
- * |   | encoded records (journal.ts). With no records, it states that the extents were written up to `position` |
+ * Each record starts with its kind (1 byte) and a log id (4). The fields of each kind follow, with sizes in bytes:
+ *
+ * 1. Log created: name (4 + n), whether a durability mode follows (1), durability mode (5, optional).
+ * 2. Log deleted: no further fields.
+ * 3. Extent added: file number (4), file offset (8), size (8), generation (4), log point at which the extent starts
+ *    (24). Then, for the log's previous extent: new size + 1, or 0 if there is no previous extent (8), used bytes (8),
+ *    last control frame (8).
+ * 4. Tail truncated: log point of the new end (24), number of remaining extents (4). Then, for the last remaining
+ *    extent: size (8), used bytes (8), last control frame (8).
+ * 5. Head trimmed: log point of the new start (24), number of removed extents (4).
+ * 6. Data: position (8), offset (8), number of positions (4), number of offsets (4), position up to which the log's
+ *    extents are synced (8), encoded log records (journal.ts). A data record without log records states that the
+ *    extents were written up to `position`.
+ *
+ * A log point consists of a position, an offset and a payload byte count. "Last control frame" is the position of the
+ * extent's last frame with a control record, plus 1, or 0 if there is no such frame.
  *
  * An extent's journal epoch is that of the frame that contains its record. A checkpoint is a snapshot of memory, where
  * a change is visible before its record is written, so it may already reflect later journal records. Applying a record
@@ -66,8 +70,8 @@ export type CatalogRecord =
     generation: number;
     first: LogPoint;
     /**
-     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. −1 if there was no
-     * previous extent. If replay still has one, it was trimmed, and the trim record follows.
+     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. The size is −1 if the
+     * log had no extent. If the replayed log nevertheless has a previous extent, a later trim record removes it.
      */
     previousBytes: number;
     previousUsedBytes: number;
@@ -171,7 +175,7 @@ export function readDataRecord(
 export function decodeCatalogRecord(bytes: Uint8Array): CatalogRecord {
   const from = new ByteReader(bytes);
   const kind = KINDS[from.u8() - 1];
-  if (kind === undefined) throw new MalformedError("unknown catalog record kind");
+  if (kind === undefined) throw new MalformedError(`unknown catalog record kind ${bytes[0]}`);
   return { kind, ...FIELDS[kind].read(from) } as CatalogRecord;
 }
 
@@ -252,7 +256,7 @@ export class CatalogReplay {
       return this.#defer(log, () => this.applyData(fields, copy));
     }
     // Skip records that the checkpoint shows to be in the log's extents already.
-    if (log === null || position + count <= log.known.position) return;
+    if (log === null || position + count <= log.knownEnd.position) return;
     const next = new DataRecords(fields);
     next.add(bytes, fields);
     if (data === undefined) this.journaled.set(logId, [next]);
@@ -279,7 +283,8 @@ export class CatalogReplay {
   }
 
   /**
-   * Returns `null` if the log was already deleted in the checkpoint, and the record was written after the checkpoint.
+   * Returns the log's image, or `null` if the log was deleted. A journal record can refer to a deleted log, because the
+   * checkpoint may already reflect a deletion that comes later in the journal.
    *
    * @throws {MalformedError} if the log never existed.
    */
@@ -300,7 +305,8 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   const last = log.extents.at(-1);
   if (last !== undefined && record.previousBytes >= 0) {
     last.sizeBytes = record.previousBytes;
-    // Save these without applying them. Recovery scans from the checkpoint's end unless a truncation follows.
+    // Store the extent's final state separately, because recovery must scan from the end that the checkpoint recorded.
+    // Only a later truncation record applies this state.
     last.closed = { usedBytes: record.previousUsedBytes, lastControl: record.previousLastControl };
   }
   // An extent that was never written is dropped.
@@ -323,18 +329,20 @@ function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void
     last.hasStaleTail = true;
   }
   // Everything before the truncation point was synced before this record was written.
-  log.known = { ...record.end };
+  log.knownEnd = { ...record.end };
   log.damage = log.damage.filter(({ first }) => first.position < record.end.position);
 }
 
 function trimHead(log: LogImage, record: RecordOf<"headTrimmed">): void {
   if (record.start.position <= log.start.position) return;
   if (record.extents > log.extents.length) {
-    throw new MalformedError("trim record removes more extents than the log has");
+    throw new MalformedError(
+      `trim record removes ${record.extents} extents, but log ${log.name} has ${log.extents.length}`,
+    );
   }
   log.extents.splice(0, record.extents);
   log.start = { ...record.start };
-  const reach = log.extents[0]?.first ?? record.start;
-  if (log.known.position < reach.position) log.known = { ...reach };
+  const firstRetained = log.extents[0]?.first ?? record.start;
+  if (log.knownEnd.position < firstRetained.position) log.knownEnd = { ...firstRetained };
   dropTrimmedCorruptRanges(log);
 }

@@ -13,13 +13,14 @@
  * | 4 + 4 + 4 + 4 | salt · journal epoch · next generation · next log id |
  * | 1 + 4 + n + 5 | 1: clean, 0: not clean · boot id · durability |
  * | 4 | number of logs |
- * | … | each: id (4), name (4 + n), has durability? (1), durability (5, optional), uncertain? (1), |
- * |   | start (24), known (24) |
- * | … | number of extents (4), each: file (4), start (8), size (8), journal epoch (4), generation (4), first (24), |
- * |   | used (8), last control + 1 (8), stale tail? (1) |
- * | … | number of corrupt ranges (4), each: file (4), file offset (8), first (24), next (24) |
- * | 1 | has a cold list (cold_record.ts)? |
- * | 4 + 8 + 4 + 4 + n | if so: generation · length · number of records · one live bit per record |
+ * | … | per log: id (4), name (4 + n), whether a durability follows (1), durability (5, optional), |
+ * |   | whether acknowledged records may be lost (1), start point (24), known durable end point (24) |
+ * | … | number of extents (4); per extent: file number (4), file offset (8), size (8), journal epoch (4), |
+ * |   | generation (4), start point (24), used bytes (8), position of the last frame with a control record + 1 (8), |
+ * |   | whether the unused space may contain deleted data (1) |
+ * | … | number of corrupt ranges (4); per range: file number (4), file offset (8), start point (24), end point (24) |
+ * | 1 | whether there is a cold list, the index of sealed logs (cold_record.ts) |
+ * | 4 + 8 + 4 + 4 + n | if so: its generation · length · number of records · one live bit per record |
  *
  * The format version covers the entire directory, so increment it for any change to the on-disk format. A process
  * writes both checkpoints before its first record. An older version therefore rejects the directory instead of
@@ -133,7 +134,7 @@ const LOG_HEAD = {
   durability: orNull(DURABILITY),
   isUncertain: bool,
   start: POINT,
-  known: POINT,
+  knownEnd: POINT,
 };
 const LOG_WITHOUT_LISTS = struct<Omit<LogImage, "cold" | "damage" | "extents">>(LOG_HEAD);
 const LOG = struct<Omit<LogImage, "cold">>({
@@ -177,7 +178,7 @@ export function encodeLog(out: ByteWriter, log: LogImage): void {
   if (durability !== null) DURABILITY.write(out, durability);
   out.bool(log.isUncertain);
   writePoint(out, log.start);
-  writePoint(out, log.known);
+  writePoint(out, log.knownEnd);
   out.u32(extents.length);
   for (const extent of extents) {
     out.u32(extent.fileNumber).u64(extent.start).u64(extent.sizeBytes);
@@ -221,7 +222,8 @@ export function* encodeInSteps(
     encodeLog(out, log);
     if (++count % logsPerStep === 0) yield;
   }
-  // ⛔ Don't yield after the last log. A log that becomes warm between steps must be in exactly one of the two lists.
+  // ⛔ Don't yield between the last log and the cold list's live bits. A log that becomes warm in between would be
+  // missing from both.
   COLD_LIST.write(out, image.coldList ?? null);
   const bytes = out.view;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

@@ -8,7 +8,7 @@ const NAME = "checkpoint-a";
 
 function image(): StoreImage {
   const log = newLogImage(16, "a log", { ms: 20 });
-  log.known = { position: 2 ** 40, offset: 7, payload: 9 };
+  log.knownEnd = { position: 2 ** 40, offset: 7, payload: 9 };
   log.extents.push({
     fileNumber: 3,
     start: 4096,

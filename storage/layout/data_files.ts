@@ -119,7 +119,7 @@ export class DataFile {
 /** Amount of hole space to fill at a time, in maximum-size extents. */
 const FILLED_EXTENTS = 4;
 /** Number of files that are opened concurrently. */
-const OPENED_AT_ONCE = 32;
+const OPEN_CONCURRENCY = 32;
 /** Number of newest files that are opened at startup. Older files get their descriptors on first use. */
 const OPENED_FILES_MAX = 128;
 
@@ -171,8 +171,8 @@ export class DataFiles {
         },
       });
     }
-    for (let from = 0; from < ascending.length; from += OPENED_AT_ONCE) {
-      const opening = ascending.slice(from, from + OPENED_AT_ONCE).map(async (number) => {
+    for (let from = 0; from < ascending.length; from += OPEN_CONCURRENCY) {
+      const opening = ascending.slice(from, from + OPEN_CONCURRENCY).map(async (number) => {
         const file = await disk.open(dataFileName(number), { create: false });
         return files.#newFile(number, file, await readIdentity(disk, file));
       });
@@ -189,13 +189,13 @@ export class DataFiles {
 
   /**
    * Enables creating and deleting files. ⛔ Call it only after recovery has found all required files and all extents
-   * have claimed their space. Unused files of another store are left untouched, because they may be its last remains.
+   * have claimed their space. Unused files of another store are left untouched, because they may be its only copy.
    * Files whose creation was interrupted by a crash are deleted.
    */
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
     this.#writable = disk;
     this.#storeId = storeId;
-    for (const file of this.withSpace()) this.#distrustFree(file);
+    for (const file of this.withSpace()) this.#markFreeSpaceStale(file);
     for (const file of [...this.#byNumber.values()]) {
       if (!file.isUnused) continue;
       if (isOwn(file, storeId)) {
@@ -212,7 +212,7 @@ export class DataFiles {
   }
 
   /** Treats all free space as stale and possibly sparse, because checkpoints record neither erasure nor holes. */
-  #distrustFree(file: DataFile): void {
+  #markFreeSpaceStale(file: DataFile): void {
     for (const span of [...file.free.within(0, Infinity)]) {
       file.stale.add(span.start, span.start + span.length);
       const units = file.disk?.isSparse ? this.#unitsIn(span) : null;
@@ -337,7 +337,11 @@ export class DataFiles {
     return null;
   }
 
-  /** Allocates a range of a hole, and adds it to the free space. @throws {DiskError} The range then remains a hole. */
+  /**
+   * Allocates a range of a hole, and adds it to the free space.
+   *
+   * @throws {DiskError} The range remains a hole after an error.
+   */
   async fillHole(range: ByteRange): Promise<void> {
     const { file, start, length } = range;
     file.holes.claim(start, start + length);
@@ -448,7 +452,7 @@ export class DataFiles {
     this.#add(this.#newFile(number, disk, { number, storeId: this.#storeId }));
   }
 
-  /** Removes and returns the files without extents. Retains one if space for the next extent is scarce. */
+  /** Removes and returns the files without extents. Retains one such file if space for the next extent is scarce. */
   takeUnused(): DataFile[] {
     const unused = this.withSpace().filter((file) => file.isUnused);
     const isSpare = unused.length === this.#byNumber.size ||
@@ -515,7 +519,7 @@ export class DataFiles {
 
   /**
    * Returns whether `bytes` of free space are usable by any log. Small gaps, such as the one at the end of each file,
-   * are excluded because large logs cannot use them. The two newest of possibly hundreds of files usually suffice.
+   * are excluded because large logs cannot use them. The two newest files are checked first, and usually have enough.
    */
   hasCapacityFor(bytes: number): boolean {
     const capacityIn = (back: number) =>

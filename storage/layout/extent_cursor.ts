@@ -22,7 +22,7 @@ export interface FrameSource {
 interface CursorOptions {
   logId: number;
   /** End of the extent's valid records: the start of the next extent, or the written end of the log. Default: none. */
-  reach?: Readonly<LogPoint>;
+  validEnd?: Readonly<LogPoint>;
   /** The log point of the first frame. */
   at: Readonly<LogPoint>;
   /** Byte offset of the first frame in the extent. */
@@ -45,18 +45,18 @@ export function cursorOver(
   return new ExtentCursor(extent, store, { ...options, endLocation: image.sizeBytes });
 }
 
-const ENDLESS: Readonly<LogPoint> = { position: Infinity, offset: Infinity, payload: Infinity };
+const UNBOUNDED: Readonly<LogPoint> = { position: Infinity, offset: Infinity, payload: Infinity };
 
 /** Tracks the location of the next frame in an extent, and the log point at which that frame must start. */
 export class ExtentCursor {
   readonly extent: Extent;
-  readonly reach: Readonly<LogPoint>;
+  readonly validEnd: Readonly<LogPoint>;
   readonly at: LogPoint;
   location: number;
   readonly endLocation: number;
   readonly #source: FrameSource;
   readonly #logId: number;
-  readonly #given: Uint8Array | undefined;
+  readonly #callerBuffer: Uint8Array | undefined;
   #windowBytes: number;
   #windowLocation = 0;
   #window: Uint8Array = new Uint8Array(0);
@@ -65,14 +65,14 @@ export class ExtentCursor {
   constructor(extent: Extent, source: FrameSource, options: CursorOptions) {
     this.extent = extent;
     this.#source = source;
-    this.reach = { ...(options.reach ?? ENDLESS) };
+    this.validEnd = { ...(options.validEnd ?? UNBOUNDED) };
     this.at = { position: 0, offset: 0, payload: 0 };
     copyPoint(this.at, options.at);
     this.location = options.location;
     this.endLocation = options.endLocation;
     this.#logId = options.logId;
     this.#windowBytes = options.windowBytes;
-    this.#given = options.window;
+    this.#callerBuffer = options.window;
   }
 
   /** Header of the current frame. Valid after the verdict "frame". */
@@ -130,10 +130,10 @@ export class ExtentCursor {
     const verdict = this.tryValidate();
     if (verdict !== null) return verdict;
     await this.#load(this.#windowBytes);
-    const again = this.tryValidate();
-    if (again !== null) return again;
+    const retried = this.tryValidate();
+    if (retried !== null) return retried;
     // If the extent was freed concurrently, its file may be deleted. Readers check for that before using the verdict.
-    if (this.extent.isFreed || this.#here() < FRAME_HEADER_BYTES) return "bad";
+    if (this.extent.isFreed || this.#loadedBytesAhead() < FRAME_HEADER_BYTES) return "bad";
     await this.#load(FRAME_HEADER_BYTES + this.header.bodyBytes);
     return this.tryValidate() ?? "bad";
   }
@@ -150,8 +150,8 @@ export class ExtentCursor {
   /** Advances to the next valid frame or the end of the extent. Returns the point at which the log continues. */
   async skipCorruptRange(): Promise<LogPoint> {
     const found = await this.findAfter();
-    const isInside = found !== null && found.first.position < this.reach.position;
-    copyPoint(this.at, isInside ? found.first : this.reach);
+    const isInside = found !== null && found.first.position < this.validEnd.position;
+    copyPoint(this.at, isInside ? found.first : this.validEnd);
     this.location = isInside ? found.location : this.endLocation;
     return this.at;
   }
@@ -171,20 +171,22 @@ export class ExtentCursor {
     for (;;) {
       const location = scanner.findAfter(at, position);
       if (location < 0) return found;
-      const { firstPosition, firstOffset, lag } = scanner.header;
+      const { firstPosition, firstOffset, unsyncedPositions } = scanner.header;
       found ??= {
         location: this.location + location,
         first: { position: firstPosition, offset: firstOffset, payload: this.at.payload },
         syncedPosition: 0,
       };
-      found.syncedPosition = Math.max(found.syncedPosition, firstPosition - lag);
+      found.syncedPosition = Math.max(found.syncedPosition, firstPosition - unsyncedPositions);
       at = scanner.endOf(location);
     }
   }
 
   /** Returns whether any of the next `bytes` bytes is nonzero. */
   async hasMoreWithin(bytes: number): Promise<boolean> {
-    if (this.#here() < Math.min(bytes, this.endLocation - this.location)) await this.#load(bytes);
+    if (this.#loadedBytesAhead() < Math.min(bytes, this.endLocation - this.location)) {
+      await this.#load(bytes);
+    }
     return this.loaded(this.location, this.location + bytes).some((byte) => byte !== 0);
   }
 
@@ -195,7 +197,7 @@ export class ExtentCursor {
       : bodyBytes - count * RECORD_HEADER_BYTES;
   }
 
-  #here(): number {
+  #loadedBytesAhead(): number {
     return this.#windowLocation + this.#window.length - this.location;
   }
 
@@ -203,9 +205,9 @@ export class ExtentCursor {
   async #load(bytes: number): Promise<void> {
     const { file, start } = this.extent;
     const length = Math.max(0, Math.min(bytes, this.endLocation - this.location));
-    const given = this.#given;
-    let window = given !== undefined && length <= given.length
-      ? given.subarray(0, length)
+    const callerBuffer = this.#callerBuffer;
+    let window = callerBuffer !== undefined && length <= callerBuffer.length
+      ? callerBuffer.subarray(0, length)
       : new Uint8Array(length);
     if (file.disk === null) {
       window = window.subarray(0, 0);

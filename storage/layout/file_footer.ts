@@ -47,9 +47,9 @@ export function decodeFileFooter(block: Uint8Array): FileIdentity | "empty" | nu
   for (let at = 0; at + END <= block.length; at += SECTOR_BYTES) {
     const sector = block.subarray(at, at + END);
     const view = new DataView(sector.buffer, sector.byteOffset, END);
-    const isWhole = MAGIC.every((byte, index) => sector[index] === byte) &&
+    const isValid = MAGIC.every((byte, index) => sector[index] === byte) &&
       view.getUint32(CRC_AT, true) === crc32cByTables(sector, BODY_AT, END, 0);
-    if (!isWhole) continue;
+    if (!isValid) continue;
     const from = new ByteReader(sector.subarray(BODY_AT));
     return { number: from.u32(), storeId: from.uuid() };
   }

@@ -10,10 +10,10 @@
  * | 8 | 4 | log id |
  * | 12 | 4 | journal epoch: a random number that is chosen when the epoch starts |
  * | 16 | 4 | generation of the frame's extent |
- * | 20 | 4 | number of positions in the frame |
- * | 24 | 4 | number of offsets in the frame |
- * | 28 | 4 | lag, low bits: position of the first record minus the log's synced position at write time |
- * | 32 | 8 | bits 0–52: position of the first record; bits 53–63: high bits of the lag (needed only for batches) |
+ * | 20 | 4 | `count`: number of positions in the frame (one per message or control record) |
+ * | 24 | 4 | `entryCount`: number of offsets in the frame (one per message) |
+ * | 28 | 4 | low bits of `unsyncedPositions`: the first position minus the log's synced position at write time |
+ * | 32 | 8 | bits 0–52: position of the first record; bits 53–63: high bits of `unsyncedPositions` |
  * | 40 | 8 | offset of the first message, or of the next message if the frame has none |
  * | 48 | n | body: encoded records (record_batch.ts) |
  *
@@ -21,8 +21,8 @@
  *
  * - _Journal epoch and generation_: space is reused and files are preallocated, so a stale frame with a valid checksum
  *   may lie where the next frame is expected. Only frames that match the current extent are valid.
- * - _Lag_: if frames are written with no sync between them, a crash may persist a later frame and lose an earlier one.
- *   That is a torn write. A bad frame is corrupt only if a later frame shows that it had already been synced.
+ * - _Unsynced positions_: if frames are written with no sync between them, a crash may persist a later frame and lose
+ *   an earlier frame. That is a torn write. An invalid frame is corrupt only if a later frame shows that it was synced.
  * - _Salt_: without the salt, a client cannot forge a payload that looks like a frame of this store. Payloads therefore
  *   cannot mislead the search for the next frame after a bad one.
  *
@@ -36,7 +36,7 @@ import type { Crc32c } from "../common/mod.ts";
 export const FRAME_HEADER_BYTES = 48;
 /** Frame alignment, in bytes. */
 export const FRAME_ALIGN_BYTES = 8;
-/** Number of zero bytes after the last frame of a write. No frame starts this way, because an epoch is never 0. */
+/** Number of zero bytes after the last frame of a write. No frame starts with them, because an epoch is never 0. */
 export const TERMINATOR_BYTES = 16;
 
 const LENGTH_AT = 4;
@@ -44,12 +44,12 @@ const LENGTH_MASK = 0x3fffffff;
 const BATCHES_BIT = 0x40000000;
 const CONTINUED_BIT = 0x80000000;
 const POSITION_AT = 32;
-/** Number of position bits in the high word. The remaining bits hold the high bits of the lag. */
+/** Number of position bits in the high word. The remaining bits hold the high bits of `unsyncedPositions`. */
 const POSITION_HIGH_BITS = 21;
 const POSITION_HIGH_MASK = 2 ** POSITION_HIGH_BITS - 1;
 const TWO_32 = 2 ** 32;
 /** Maximum number of unsynced positions in a log. */
-const LAG_MAX = 2 ** (64 - POSITION_HIGH_BITS) - 1;
+const UNSYNCED_POSITIONS_MAX = 2 ** (64 - POSITION_HIGH_BITS) - 1;
 
 /** A decoded frame header. Mutable, so that one instance can be reused for many frames. */
 export class FrameHeader {
@@ -62,7 +62,7 @@ export class FrameHeader {
   generation = 0;
   count = 0;
   entryCount = 0;
-  lag = 0;
+  unsyncedPositions = 0;
   firstPosition = 0;
   firstOffset = 0;
 }
@@ -105,12 +105,19 @@ export function sealFrame(
   view.setUint32(at + 16, asU32(header.generation), true);
   view.setUint32(at + 20, asU32(header.count), true);
   view.setUint32(at + 24, asU32(header.entryCount), true);
-  view.setUint32(at + 28, wrapU32(header.lag), true);
-  assert(header.lag >= 0 && header.lag <= LAG_MAX, "a log must be synced before its lag overflows");
+  view.setUint32(at + 28, wrapU32(header.unsyncedPositions), true);
+  assert(
+    header.unsyncedPositions >= 0 && header.unsyncedPositions <= UNSYNCED_POSITIONS_MAX,
+    "the number of unsynced positions must fit in the frame header",
+  );
   const positionHigh = Math.floor(asU53(header.firstPosition) / TWO_32);
-  const lagHigh = Math.floor(header.lag / TWO_32);
+  const unsyncedHigh = Math.floor(header.unsyncedPositions / TWO_32);
   view.setUint32(at + POSITION_AT, wrapU32(header.firstPosition), true);
-  view.setUint32(at + POSITION_AT + 4, wrapU32(positionHigh | lagHigh << POSITION_HIGH_BITS), true);
+  view.setUint32(
+    at + POSITION_AT + 4,
+    wrapU32(positionHigh | unsyncedHigh << POSITION_HIGH_BITS),
+    true,
+  );
   putU64(view, at + 40, header.firstOffset);
   const end = at + FRAME_HEADER_BYTES + header.bodyBytes;
   view.setUint32(at, asU32(key.crc(bytes, at + LENGTH_AT, end, key.salt)), true);
@@ -128,7 +135,7 @@ export function decodeFrameHeader(view: DataView, at: number, into: FrameHeader)
   into.count = view.getUint32(at + 20, true);
   into.entryCount = view.getUint32(at + 24, true);
   const high = view.getUint32(at + POSITION_AT + 4, true);
-  into.lag = joinHalves(view.getUint32(at + 28, true), high >>> POSITION_HIGH_BITS);
+  into.unsyncedPositions = joinHalves(view.getUint32(at + 28, true), high >>> POSITION_HIGH_BITS);
   into.firstPosition = joinHalves(
     view.getUint32(at + POSITION_AT, true),
     high & POSITION_HIGH_MASK,
@@ -137,7 +144,7 @@ export function decodeFrameHeader(view: DataView, at: number, into: FrameHeader)
 }
 
 /** Returns whether the checksum of the frame at `at` is valid. The body must be within the buffer. */
-export function checksumHolds(
+export function isChecksumValid(
   { bytes, view }: FrameBuffer,
   at: number,
   { bodyBytes, key }: { bodyBytes: number; key: FrameKey },

@@ -18,7 +18,7 @@ export class FrameIndexes {
   readonly #pointsMax: number;
   /** The cost in points of each extent with a nonempty index, least recently used first. */
   readonly #extents = new Map<Extent, number>();
-  /** Cached extents that their cold log has unloaded, by location. */
+  /** Extents that still have a cached index although their cold log has unloaded its extents, by location. */
   readonly #unloaded = new Map<string, Extent>();
   #points = 0;
 
@@ -42,7 +42,7 @@ export class FrameIndexes {
     }
   }
 
-  /** Retains an extent that its cold log unloads, as long as it has an index, so that the next read avoids a scan. */
+  /** Retains an extent that its cold log unloads while the extent has an index, so that the next read needs no scan. */
   trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);
   }

@@ -6,7 +6,6 @@
 
 import { countRecords } from "../common/mod.ts";
 import {
-  checksumHolds,
   decodeFrameHeader,
   FRAME_ALIGN_BYTES,
   FRAME_HEADER_BYTES,
@@ -14,6 +13,7 @@ import {
   frameEnd,
   FrameHeader,
   type FrameKey,
+  isChecksumValid,
   TERMINATOR_BYTES,
 } from "./frame.ts";
 
@@ -50,14 +50,14 @@ export class FrameScanner {
    */
   validate(at: number, extentRest: number): FrameVerdict {
     if (extentRest < FRAME_HEADER_BYTES) return "empty";
-    const here = this.#buffer.bytes.length - at;
-    if (here < FRAME_HEADER_BYTES) return "short";
+    const availableBytes = this.#buffer.bytes.length - at;
+    if (availableBytes < FRAME_HEADER_BYTES) return "short";
     const { header } = this;
     decodeFrameHeader(this.#buffer.view, at, header);
     if (!this.#isPlausible(header, extentRest)) return this.#isZero(at) ? "empty" : "bad";
-    if (FRAME_HEADER_BYTES + header.bodyBytes > here) return "short";
+    if (FRAME_HEADER_BYTES + header.bodyBytes > availableBytes) return "short";
     const { bodyBytes } = header;
-    return checksumHolds(this.#buffer, at, { bodyBytes, key: this.#key }) ? "frame" : "bad";
+    return isChecksumValid(this.#buffer, at, { bodyBytes, key: this.#key }) ? "frame" : "bad";
   }
 
   /** Returns the index of the first valid frame at or after `at` that starts beyond `position`, or -1. */
@@ -96,7 +96,7 @@ export class FrameScanner {
       header.generation === owner.generation && header.count > 0 &&
       header.entryCount <= header.count &&
       FRAME_HEADER_BYTES + header.bodyBytes <= extentRest &&
-      header.lag <= header.firstPosition;
+      header.unsyncedPositions <= header.firstPosition;
   }
 
   #isZero(at: number): boolean {

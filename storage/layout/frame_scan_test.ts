@@ -9,7 +9,7 @@ const KEY = { crc: crc32cByTables, salt: 0x5a17 };
 const OWNER = { logId: 20, journalEpoch: 0xfeedface, generation: 7 };
 
 /** A frame with one record of `payload`. */
-function frameOf(payload: Uint8Array, position: number, lag = 0): Uint8Array {
+function frameOf(payload: Uint8Array, position: number, unsyncedPositions = 0): Uint8Array {
   const bodyBytes = payload.length + 4;
   const bytes = new Uint8Array(frameBytes(bodyBytes));
   const view = new DataView(bytes.buffer);
@@ -21,7 +21,7 @@ function frameOf(payload: Uint8Array, position: number, lag = 0): Uint8Array {
     bodyBytes,
     count: 1,
     entryCount: 1,
-    lag,
+    unsyncedPositions,
     firstPosition: position,
     firstOffset: position,
   };
@@ -49,11 +49,11 @@ Deno.test("FrameScanner decodes the header fields for batches, and other frames 
     sealFrame(buffer, 0, { header: { ...header, ...fields }, key: KEY });
     return bytes;
   };
-  const fields = { firstPosition: 2 ** 52 + 5, lag: 2 ** 42 + 7, isContinued: true };
+  const fields = { firstPosition: 2 ** 52 + 5, unsyncedPositions: 2 ** 42 + 7, isContinued: true };
   const scanner = new FrameScanner(seal({ ...fields, hasBatches: true }), OWNER, KEY);
   assert.equal(scanner.validate(0, 100), "frame");
   assert.deepEqual({ ...scanner.header }, { ...header, ...fields, hasBatches: true });
-  const plain = new DataView(seal({ firstPosition: 2 ** 40 + 3, lag: 9 }).buffer);
+  const plain = new DataView(seal({ firstPosition: 2 ** 40 + 3, unsyncedPositions: 9 }).buffer);
   assert.deepEqual([4, 28, 32, 36].map((at) => plain.getUint32(at, true)), [4, 9, 3, 256]);
 });
 

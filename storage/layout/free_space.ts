@@ -45,12 +45,12 @@ export class FreeSpace {
     let longest = 0;
     for (let index = 0; index < this.#starts.length; index++) {
       const start = this.#starts[index]!;
-      const here = this.#ends[index]! - start;
-      if (here >= length) {
+      const availableBytes = this.#ends[index]! - start;
+      if (availableBytes >= length) {
         this.claim(start, start + length);
         return start;
       }
-      longest = Math.max(longest, here);
+      longest = Math.max(longest, availableBytes);
     }
     this.#longestAtMost = longest;
     return -1;

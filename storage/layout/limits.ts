@@ -26,20 +26,23 @@ export interface StorageLimits {
   extentBytesMax: number;
   /** Size of the first journal extent of an epoch. */
   journalExtentBytesMin: number;
-  /** Target size of the frames into which a cycle's appends are merged. A read must verify an entire frame. */
+  /** Target size of the frames into which a commit cycle merges appends. A read must verify an entire frame. */
   frameBytesTarget: number;
   /** A log with at least this much data in a cycle writes to its extents instead of the journal. 0: always. */
   extentWriteBytesMin: number;
   /** A log also writes to its extents after this much data in single-log cycles (`writing/single_log_writes.ts`). */
   singleLogBytesMin: number;
-  /** Number of single-log writes that use the page cache after a read. A caught-up consumer reads again before then. */
+  /**
+   * Number of single-log writes that use the page cache after a read. A caught-up consumer reads again within that many
+   * writes, so its reads stay cached.
+   */
   cachedWritesAfterRead: number;
   /**
    * A log with at least this much journaled data is busy: its records move to its extents concurrently with commits.
    * If they accumulated to `extentWriteBytesMin`, a commit would have to write them.
    */
   busyLogBytesMin: number;
-  /** A busy log must also have this many cycles' worth of data, so that large cycles move records in large chunks. */
+  /** A busy log must also have this many cycles' worth of journaled data, so that each move is large. */
   busyLogCyclesMin: number;
   /** Bounds of the data moved from the journal to extents per cycle. They limit how long a move delays appends. */
   cycleMoveBytesMin: number;
@@ -141,8 +144,8 @@ export const EXTENT_ALIGN_BYTES = 4 * KIB;
 export const EXTENT_SHRINK_MAX = 8;
 
 /** Applies overrides to {@link DEFAULT_LIMITS}, and asserts that the result is consistent. */
-export function resolveLimits(given: Partial<StorageLimits> = {}): StorageLimits {
-  const limits = { ...DEFAULT_LIMITS, ...given };
+export function resolveLimits(overrides: Partial<StorageLimits> = {}): StorageLimits {
+  const limits = { ...DEFAULT_LIMITS, ...overrides };
   assert(limits.fileBytesMin <= limits.fileBytesMax, "files: min ≤ max");
   assert(limits.extentBytesMin <= limits.extentBytesMax, "extents: min ≤ max");
   assert(limits.journalExtentBytesMin <= limits.extentBytesMax, "journal extents: min ≤ max");

@@ -11,7 +11,7 @@ import type { LogImage } from "./store_image.ts";
 const NAME_BYTES_MAX = 600;
 
 /** Validates a log name. @throws {TooLargeError} @throws {IllFormedTextError} if it would not survive a restart. */
-export function mustBeLogName(name: string): void {
+export function validateLogName(name: string): void {
   const { length } = utf8Of(name, "A log's name");
   if (length > 0 && length <= NAME_BYTES_MAX) return;
   throw new TooLargeError(`A log name must have 1 to ${NAME_BYTES_MAX} bytes, but has ${length}.`);
@@ -22,7 +22,7 @@ export function mustBeLogName(name: string): void {
  *
  * @throws {ForeignDirectoryError}
  */
-export function mustDifferInName(logs: readonly LogImage[]): void {
+export function validateUniqueNames(logs: readonly LogImage[]): void {
   const names = new Set<string>();
   for (const { name } of logs) {
     if (!names.has(name)) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Disk } from "../../world/mod.ts";
-import { mustDifferInName } from "./log_name.ts";
+import { validateUniqueNames } from "./log_name.ts";
 import { batchOf, ForeignDirectoryError, IllFormedTextError } from "../mod.ts";
 import { newLogImage } from "./store_image.ts";
 import { newDrive, open, withMethods } from "../../tests/helpers/storage/mod.ts";
@@ -12,11 +12,11 @@ Deno.test("LogStore.create() rejects a name that would change after a restart", 
   await store.close();
 });
 
-Deno.test("mustDifferInName() rejects two logs with the same name", () => {
+Deno.test("validateUniqueNames() rejects two logs with the same name", () => {
   const logs = ["a", "b \ufffd", "c"].map((name, index) => newLogImage(index + 2, name, null));
-  mustDifferInName(logs);
+  validateUniqueNames(logs);
   logs.push(newLogImage(5, "b \ufffd", null));
-  assert.throws(() => mustDifferInName(logs), (error) => {
+  assert.throws(() => validateUniqueNames(logs), (error) => {
     assert(error instanceof ForeignDirectoryError);
     assert.match(error.message, /two logs named "b \ufffd"/);
     return true;

@@ -4,9 +4,9 @@
  * | name | contents | if missing or corrupt |
  * | ---- | -------- | --------------------- |
  * | `LOCK` | empty; locked by the process that uses the directory | recreated |
- * | `checkpoint-a`, `-b` | the index (checkpoint.ts) | one: the other is used; both: the open fails |
- * | `cold-00000001-a`, `-b` | the index of sealed logs (cold_record.ts) | one: both are rewritten from the other; |
- * |  |  | the same record in both: its log is dropped, or the open fails (cold/found_cold_logs.ts) |
+ * | `checkpoint-a`, `-b` | the index (checkpoint.ts) | one file: the other is used; both files: the open fails |
+ * | `cold-00000001-a`, `-b` | the index of sealed logs (cold_record.ts) | one file: it is rebuilt from the other; |
+ * |  |  | the same record in both files: its log is dropped, or the open fails (cold/found_cold_logs.ts) |
  * | `data-00000001` … | extents (data_files.ts) | missing: the open fails; corrupt: affected reads fail |
  * | `reserve` | reserved space for a full disk (writing/reserve.ts) | recreated |
  *

@@ -74,8 +74,8 @@ export interface LogImage {
   isUncertain: boolean;
   /** The first retained record. */
   start: LogPoint;
-  /** The point up to which the log is known to be durable. It lies in the last extent that starts at or before it. */
-  known: LogPoint;
+  /** The point up to which the log is known to be durable. It is in the last extent that does not start after it. */
+  knownEnd: LogPoint;
   extents: ExtentImage[];
   damage: CorruptRangeImage[];
   /** Set if the image is in the cold list. `extents` is then empty until it is loaded. */
@@ -125,7 +125,7 @@ export function copyLogImage(log: LogImage): LogImage {
       hasStaleTail,
     };
   });
-  return { ...log, known: { ...log.known }, extents };
+  return { ...log, knownEnd: { ...log.knownEnd }, extents };
 }
 
 /** Returns the image of an empty log. */
@@ -141,7 +141,7 @@ export function newLogImage(
     durability,
     isUncertain: false,
     start: zero(),
-    known: zero(),
+    knownEnd: zero(),
     extents: [],
     damage: [],
   };

@@ -5,8 +5,8 @@
  * | ----- | ----- |
  * | 8 | offset of the next entry to read |
  *
- * ⛔ The read position is stored in the same log as the entries, so that it cannot outlive them. In a separate log it
- * could: after a crash, new entries would reuse the offsets of consumed entries that were lost, and would be skipped.
+ * ⛔ The read position is stored in the same log as the entries, so that a crash cannot lose the entries but retain the
+ * position. Otherwise new entries would reuse the offsets of consumed entries that were lost, and would be skipped.
  *
  * @module
  */
@@ -63,19 +63,19 @@ export class Topic {
   readonly #host: TopicHost;
   /** One past the last acknowledged entry. Later entries are not yet readable. */
   #readable: number;
-  /** Offset of the next entry to return. Valid after {@link #findNext}. */
+  /** Offset of the next entry to return. Valid after {@link #loadReadPosition}. */
   #next = 0;
   /** The durable read position. */
   #persisted = 0;
-  #finding: Promise<void> | null = null;
+  #loadingPosition: Promise<void> | null = null;
   /** In-flight read position updates, in order: the record's log position, and the previous read position. */
   readonly #moves: { position: number; before: number }[] = [];
   /** Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become durable. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #readQueue: Promise<unknown> = Promise.resolve();
   /** Bytes consumed since the last trim attempt. */
   #readBytes = 0;
   #trimming: Promise<void> | null = null;
-  #growth = Promise.withResolvers<void>();
+  #nextAppend = Promise.withResolvers<void>();
 
   constructor(log: Log, host: TopicHost) {
     this.log = log;
@@ -85,12 +85,12 @@ export class Topic {
 
   /** Resolves on the next acknowledged append, or when {@link wake} is called. */
   get grown(): Promise<void> {
-    return this.#growth.promise;
+    return this.#nextAppend.promise;
   }
 
   /** Resolves with the offset of the next entry to read. */
   async next(): Promise<number> {
-    await this.#findNext();
+    await this.#loadReadPosition();
     this.#undoRejected();
     return this.#next;
   }
@@ -122,8 +122,8 @@ export class Topic {
 
   /** Reads one entry, or up to `maxBytes`, at the read position. Advances the position if `checkpoint` is set. */
   async read(options: { maxBytes: number | null; checkpoint: boolean }): Promise<Uint8Array[]> {
-    const taking = this.#turn.then(() => this.#take(options));
-    this.#turn = taking.catch(() => {});
+    const taking = this.#readQueue.then(() => this.#take(options));
+    this.#readQueue = taking.catch(() => {});
     const { entries, moved } = await taking;
     // Wait outside the queue, so that the next read can start before this update is durable.
     await moved;
@@ -133,15 +133,15 @@ export class Topic {
 
   /** Persists the read position, and frees the space before it. */
   async settle(): Promise<void> {
-    await this.#turn;
+    await this.#readQueue;
     if (this.#next > this.#persisted) await this.#move(this.#persisted);
     await this.trim();
   }
 
   /** Wakes all callers that are waiting for {@link grown}. */
   wake(): void {
-    this.#growth.resolve();
-    this.#growth = Promise.withResolvers();
+    this.#nextAppend.resolve();
+    this.#nextAppend = Promise.withResolvers();
   }
 
   /**
@@ -185,11 +185,12 @@ export class Topic {
   }
 
   /** Loads the read position. If its control record was trimmed, the position is the start of the log. */
-  #findNext(): Promise<void> {
-    return this.#finding ??= this.log.lastControl().catch((error) => {
+  #loadReadPosition(): Promise<void> {
+    return this.#loadingPosition ??= this.log.lastControl().catch((error) => {
       if (!(error instanceof CorruptionError)) throw error;
       const { message: reason } = error;
       this.#host.logger.log("warn", "a read position is corrupt; entries will be redelivered", {
+        topic: topicNameOf(this.log),
         reason,
       });
       return null;
@@ -197,7 +198,7 @@ export class Topic {
       const moved = found === null ? 0 : new ByteReader(found.payload).u64();
       this.#next = this.#persisted = Math.max(this.log.startOffset, moved);
     }).catch((error) => {
-      this.#finding = null;
+      this.#loadingPosition = null;
       throw error;
     });
   }

@@ -302,7 +302,7 @@ export class Walrus implements AsyncDisposable {
     offset: number,
     { maxBytes = READ_BYTES }: { maxBytes?: number } = {},
   ): Promise<TopicEntry[]> {
-    this.#mustBeOpen();
+    this.#assertOpen();
     if (!Number.isSafeInteger(offset) || offset < 0) {
       throw new OutOfRangeError(`Invalid offset ${offset}: expected a non-negative integer.`);
     }
@@ -441,7 +441,7 @@ export class Walrus implements AsyncDisposable {
 
   /** Makes all previous appends durable, regardless of the `fsync` setting. */
   async sync(): Promise<void> {
-    this.#mustBeOpen();
+    this.#assertOpen();
     await Promise.all(this.#store.list().map((log) => log.sync()));
   }
 
@@ -475,12 +475,12 @@ export class Walrus implements AsyncDisposable {
     topic: string,
     options: { maxBytes: number | null; checkpoint: boolean },
   ): Promise<Uint8Array[]> {
-    this.#mustBeOpen();
+    this.#assertOpen();
     return await this.#topics.get(topic)?.read(options) ?? [];
   }
 
   #topic(name: string): Topic {
-    this.#mustBeOpen();
+    this.#assertOpen();
     let topic = this.#topics.get(name);
     if (topic === undefined) {
       topic = new Topic(this.#store.create(logNameOf(name)), this.#host);
@@ -489,7 +489,7 @@ export class Walrus implements AsyncDisposable {
     return topic;
   }
 
-  #mustBeOpen(): void {
+  #assertOpen(): void {
     if (this.#closing !== null) throw new LogClosedError("This Walrus instance is closed.");
   }
 }
@@ -502,10 +502,10 @@ function checkOptions({ dataDir, fsync = "each", persistEvery = 1 }: WalrusOptio
   if (dataDir === "" || dataDir?.isWellFormed() === false) {
     throw new RangeError(`Invalid dataDir ${JSON.stringify(dataDir)}: expected a directory path.`);
   }
-  if (!isWhole(persistEvery, Number.MAX_SAFE_INTEGER)) {
+  if (!isPositiveInteger(persistEvery, Number.MAX_SAFE_INTEGER)) {
     throw new RangeError(`Invalid persistEvery ${persistEvery}: expected a positive integer.`);
   }
-  if (fsync !== "each" && fsync !== "none" && !isWhole(fsync?.ms, FSYNC_MS_MAX)) {
+  if (fsync !== "each" && fsync !== "none" && !isPositiveInteger(fsync?.ms, FSYNC_MS_MAX)) {
     throw new RangeError(
       `Invalid fsync ${JSON.stringify(fsync)}: ` +
         `expected "each", "none" or { ms } with an integer from 1 to ${FSYNC_MS_MAX}.`,
@@ -513,6 +513,6 @@ function checkOptions({ dataDir, fsync = "each", persistEvery = 1 }: WalrusOptio
   }
 }
 
-function isWhole(value: number, max: number): boolean {
+function isPositiveInteger(value: number, max: number): boolean {
   return Number.isSafeInteger(value) && value >= 1 && value <= max;
 }

@@ -10,12 +10,12 @@ import { ReadBuilder } from "./read_builder.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
 /**
- * Reads journaled records, starting at a position or offset within the first frame. `reach` is the end position of the
- * last frame. The result is a copy, because the source buffers are reused.
+ * Reads journaled records, starting at a position or offset within the first frame. `validEnd` is the end position of
+ * the last frame. The result is a copy, because the source buffers are reused.
  */
 export function readJournaled(
   frames: JournaledFrames,
-  { at, measure, reach }: { at: number; measure: "position" | "offset"; reach: number },
+  { at, measure, validEnd }: { at: number; measure: "position" | "offset"; validEnd: number },
   limits: ReadLimits,
 ): ReadResult {
   let out: ReadBuilder | null = null;
@@ -24,7 +24,7 @@ export function readJournaled(
     const body = chunk.bytes.subarray(bodyStart, end);
     out ??= new ReadBuilder(measure === "position" ? at : positionInBody(body, frames, at), limits);
     const first = { position, offset, payload: 0 };
-    out.take({ count, entryCount, body, isContinued: false }, { at: first, reach });
+    out.take({ count, entryCount, body, isContinued: false }, { at: first, validEnd });
   }
   const result = out!.finish({ mayMove: false });
   return { ...result, bytes: result.bytes.slice() };

@@ -37,7 +37,7 @@ export async function* readFrames(
       // Yield collected records before loading more, because a load overwrites the window.
       const verdict = cursor.tryValidate() ?? (out.count > 0 ? null : await cursor.validate());
       if (verdict !== "frame") break;
-      out.take({ ...cursor.header, body: cursor.body() }, { at: cursor.at, reach: to });
+      out.take({ ...cursor.header, body: cursor.body() }, { at: cursor.at, validEnd: to });
       cursor.advance();
     }
     const read = out.finish({ mayMove: true });

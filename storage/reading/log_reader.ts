@@ -1,6 +1,8 @@
 /**
  * Reads records from a log's extents. Locates the extent and the frame, and validates every frame.
  *
+ * docs/internals/cold-logs.md defines cold logs, warm logs and rule C4.
+ *
  * @module
  */
 
@@ -77,7 +79,7 @@ export class LogReader {
       return this.#salvage.read(log, position, { ...limits, treatsLostAsCorrupt: false });
     }
     log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
-    return this.#whileStale(log, position, () => this.#readOnce(log, position, limits));
+    return this.#retryIfStale(log, position, () => this.#readOnce(log, position, limits));
   }
 
   /**
@@ -88,13 +90,13 @@ export class LogReader {
     log: LogState,
     position: number,
   ): Promise<{ point: LogPoint; extentIndex: number; usedBytes: number }> {
-    return this.#whileStale(log, position, () => this.#pointOnce(log, position));
+    return this.#retryIfStale(log, position, () => this.#pointOnce(log, position));
   }
 
   /** See `Log.readFromOffset`. */
   readFromOffset(log: LogState, offset: number, limits: ReadLimits): Promise<ReadResult> {
     log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
-    return this.#whileStale(log, null, () => {
+    return this.#retryIfStale(log, null, () => {
       checkOffset(log, offset);
       if (offset >= log.extentsWritten.offset) {
         return Promise.resolve(this.#readJournaled(log, { measure: "offset", at: offset }, limits));
@@ -105,14 +107,14 @@ export class LogReader {
 
   /** See `Log.locate`. */
   locate(log: LogState, from: number, to: number): Promise<LocatedFrames | null> {
-    return this.#whileStale(log, from, async () => {
+    return this.#retryIfStale(log, from, async () => {
       const extent = log.extents[log.extentAt(from)];
       if (from >= log.extentsWritten.position || extent === undefined) return null;
       // A read from the start of an extent needs no index, which avoids a possible scan.
-      const { at, endLocation, location, reach } = from === extent.first.position
+      const { at, endLocation, location, validEnd } = from === extent.first.position
         ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
         : await this.#cursorAt(log, from);
-      const written = Math.min(reach.position, log.extentsWritten.position);
+      const written = Math.min(validEnd.position, log.extentsWritten.position);
       const end = Math.min(to, written), { generation, journalEpoch, start } = extent;
       if (end <= from) throw new StaleRead();
       return {
@@ -134,7 +136,7 @@ export class LogReader {
 
   /** See `Log.lastControl`. */
   lastControl(log: LogState): Promise<{ position: number; payload: Uint8Array } | null> {
-    return this.#whileStale(log, null, async () => {
+    return this.#retryIfStale(log, null, async () => {
       const journaled = lastJournaledControl(this.#store.journaled.framesOf(log));
       const frames = log.extents.map(({ lastControl }) => lastControl);
       for (const position of [...frames, journaled].reverse()) {
@@ -196,12 +198,12 @@ export class LogReader {
     return extent.index;
   }
 
-  async #whileStale<T>(
+  async #retryIfStale<T>(
     log: LogState,
     position: number | null,
     attempt: () => Promise<T>,
   ): Promise<T> {
-    if (this.#isClosed) throw new LogClosedError("The store is closed.");
+    if (this.#isClosed) throw new LogClosedError("The log store is closed.");
     this.#inFlightCount++;
     log.users++;
     try {
@@ -232,7 +234,7 @@ export class LogReader {
 
   #readJournaled(log: LogState, { at, measure }: ReadTarget, limits: ReadLimits): ReadResult {
     const frames = this.#store.journaled.framesOf(log, measure, at);
-    return readJournaled(frames, { at, measure, reach: log.writtenPosition }, limits);
+    return readJournaled(frames, { at, measure, validEnd: log.writtenPosition }, limits);
   }
 
   /** Reads from the log's extents. */
@@ -241,10 +243,10 @@ export class LogReader {
     const cursor = position === null
       ? await this.#cursorAtOffset(log, target.at, limits)
       : await this.#cursorAt(log, position, limits);
-    const reach = Math.min(cursor.reach.position, log.extentsWritten.position);
+    const validEnd = Math.min(cursor.validEnd.position, log.extentsWritten.position);
     // For a read by offset, the position is unknown until the frame that contains the offset is found.
     let out = position === null ? null : new ReadBuilder(position, limits);
-    while (cursor.at.position < reach && !out?.isFull) {
+    while (cursor.at.position < validEnd && !out?.isFull) {
       const hasRecords = out !== null && out.count > 0;
       let verdict = cursor.tryValidate();
       if (verdict === null) {
@@ -255,7 +257,7 @@ export class LogReader {
       }
       if (verdict !== "frame") {
         if (hasRecords) break;
-        await this.#passCorruptRange(log, cursor, target);
+        await this.#skipCorruptRangeOrThrow(log, cursor, target);
         continue;
       }
       const { at, header } = cursor;
@@ -263,11 +265,12 @@ export class LogReader {
       if (out === null && at.offset + header.entryCount > target.at) {
         out = new ReadBuilder(positionInBody(body, at, target.at), limits);
       }
-      out?.take({ ...header, body }, { at, reach });
+      out?.take({ ...header, body }, { at, validEnd });
       cursor.advance();
     }
     if (out === null || out.count === 0) throw new StaleRead();
-    const isCutShort = !out.isFull && cursor.at.position === reach && reach < log.writtenPosition;
+    const isCutShort = !out.isFull && cursor.at.position === validEnd &&
+      validEnd < log.writtenPosition;
     return out.finish({ mayMove: true, isCutShort });
   }
 
@@ -283,11 +286,11 @@ export class LogReader {
     }
     const cursor = await this.#cursorAt(log, position);
     const { extent } = cursor;
-    while (cursor.at.position < cursor.reach.position) {
+    while (cursor.at.position < cursor.validEnd.position) {
       const verdict = cursor.tryValidate() ?? await cursor.validate();
       this.#checkStale(log, extent, position);
       if (verdict !== "frame") {
-        await this.#passCorruptRange(log, cursor, { measure: "position", at: position });
+        await this.#skipCorruptRangeOrThrow(log, cursor, { measure: "position", at: position });
         continue;
       }
       if (cursor.at.position + cursor.header.count <= position) {
@@ -316,7 +319,9 @@ export class LogReader {
     { maxBytes: moreBytes, window }: Pick<ReadLimits, "maxBytes" | "window"> = { maxBytes: 0 },
   ): Promise<ExtentCursor> {
     const extent = log.extents[log.extentAt(position)];
-    if (extent === undefined) throw errorBeforeAll(log, { measure: "position", at: position });
+    if (extent === undefined) {
+      throw errorBeforeFirstExtent(log, { measure: "position", at: position });
+    }
     const index = await this.ensureIndex(log, log.extents.indexOf(extent));
     this.#checkStale(log, extent, position);
     const point = index.atPosition(position);
@@ -333,7 +338,7 @@ export class LogReader {
     while (extentIndex > 0 && log.extents[extentIndex]!.first.offset > offset) extentIndex--;
     const extent = log.extents[extentIndex];
     if (extent === undefined || extent.first.offset > offset) {
-      throw errorBeforeAll(log, { measure: "offset", at: offset });
+      throw errorBeforeFirstExtent(log, { measure: "offset", at: offset });
     }
     const index = await this.ensureIndex(log, extentIndex);
     this.#checkStale(log, extent, null);
@@ -352,7 +357,7 @@ export class LogReader {
     const { indexStrideBytes } = this.#store.limits;
     return new ExtentCursor(extent, this.#store, {
       logId: log.id,
-      reach: log.extentEnd(log.extents.indexOf(extent)),
+      validEnd: log.extentEnd(log.extents.indexOf(extent)),
       at: point ?? extent.first,
       location: point?.location ?? 0,
       endLocation: extent.usedBytes,
@@ -374,7 +379,11 @@ export class LogReader {
   }
 
   /** Skips a corrupt range before the requested record. @throws {CorruptionError} if the range contains the record. */
-  async #passCorruptRange(log: LogState, cursor: ExtentCursor, target: ReadTarget): Promise<void> {
+  async #skipCorruptRangeOrThrow(
+    log: LogState,
+    cursor: ExtentCursor,
+    target: ReadTarget,
+  ): Promise<void> {
     const error = await this.#corruptRangeAt(log, cursor);
     if (cursor.at[target.measure] > target.at) throw error;
   }
@@ -415,8 +424,8 @@ export class LogReader {
     const index = new FrameIndex();
     // ⛔ The extent may end with frames that are allocated but not yet written. Do not scan those.
     const { position } = log.extentEnd(log.extents.indexOf(extent));
-    const reach = Math.min(position, log.extentsWritten.position);
-    await this.#visitFrames(log, extent, reach, (cursor, isAfterCorruptRange) => {
+    const validEnd = Math.min(position, log.extentsWritten.position);
+    await this.#visitFrames(log, extent, validEnd, (cursor, isAfterCorruptRange) => {
       const isDue =
         cursor.location - index.lastFrameLocation >= this.#store.limits.indexStrideBytes;
       if (isDue || isAfterCorruptRange) index.add(cursor.at, cursor.location);
@@ -424,16 +433,16 @@ export class LogReader {
     extent.index = index.size === 0 ? FrameIndex.NO_POINTS : index;
   }
 
-  /** Calls `visit` for each frame of an extent that starts before `reach`, and records corrupt ranges. */
+  /** Calls `visit` for each frame of an extent that starts before `validEnd`, and records corrupt ranges. */
   async #visitFrames(
     log: LogState,
     extent: Extent,
-    reach: number,
+    validEnd: number,
     visit: (cursor: ExtentCursor, isAfterCorruptRange: boolean) => void,
   ): Promise<void> {
     const cursor = this.#cursor(log, { extent, point: null, moreBytes: SCAN_WINDOW_BYTES });
     let isAfterCorruptRange = false;
-    while (cursor.at.position < reach) {
+    while (cursor.at.position < validEnd) {
       const verdict = cursor.tryValidate() ?? await cursor.validate();
       this.#checkStale(log, extent, null);
       if (verdict === "frame") {
@@ -459,7 +468,10 @@ const STALE_READS_MAX = 1000;
  * Returns the error for a record that precedes all extents. The record is lost if it is in a corrupt range whose extent
  * was freed. Otherwise the log has changed, and the read is stale.
  */
-function errorBeforeAll(log: LogState, { measure, at }: ReadTarget): CorruptionError | StaleRead {
+function errorBeforeFirstExtent(
+  log: LogState,
+  { measure, at }: ReadTarget,
+): CorruptionError | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);
   if (damage === undefined) return new StaleRead();
   const { first, fileNumber, fileOffset } = damage;

@@ -43,8 +43,8 @@ export class ReadBuilder {
     this.#wholeFrames = wholeFrames;
   }
 
-  /** Adds the requested records of the frame at `at`. Ignores records at or after `reach`. */
-  take(frame: TakenFrame, { at, reach }: { at: Readonly<LogPoint>; reach: number }): void {
+  /** Adds the requested records of the frame at `at`. Ignores records at or after `validEnd`. */
+  take(frame: TakenFrame, { at, validEnd }: { at: Readonly<LogPoint>; validEnd: number }): void {
     const { count, entryCount, body } = frame;
     const end = at.position + count;
     if (end <= this.#position) return;
@@ -53,13 +53,13 @@ export class ReadBuilder {
       return;
     }
     this.#isContinued = frame.isContinued;
-    const fits = at.position >= this.#position && end <= reach &&
+    const fits = at.position >= this.#position && end <= validEnd &&
       this.#bytes + body.length <= this.#maxBytes && this.count + count <= this.#maxRecords;
     if (fits) {
       if (this.count === 0) this.#firstOffset = at.offset;
       this.#add(body, count, entryCount);
     } else {
-      this.#takePart(body, { at, reach });
+      this.#takePart(body, { at, validEnd });
     }
   }
 
@@ -91,12 +91,12 @@ export class ReadBuilder {
 
   #takePart(
     body: Uint8Array,
-    { at, reach }: { at: Readonly<LogPoint>; reach: number },
+    { at, validEnd }: { at: Readonly<LogPoint>; validEnd: number },
   ): void {
     const reader = new RecordReader(body);
     let { position, offset } = at;
     let start = 0, count = 0, entryCount = 0, end = 0;
-    while (position + count < reach && reader.next()) {
+    while (position + count < validEnd && reader.next()) {
       if (position + count + reader.positions <= this.#position) {
         start = end = reader.end;
         position += reader.positions;

@@ -42,7 +42,7 @@ function forge(
       generation: marks.generation,
       count: 1,
       entryCount: 1,
-      lag: 0,
+      unsyncedPositions: 0,
       firstPosition: position,
       firstOffset: position,
     };

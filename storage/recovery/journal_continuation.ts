@@ -68,16 +68,16 @@ export async function findContinuation(
   const journal = image.logs.find(({ id }) => id === CATALOG_LOG_ID);
   const last = journal?.extents.at(-1);
   if (journal === undefined || last === undefined) return { isContinued: "no", position: 0 };
-  const { position } = journal.known;
-  const mayGoOn = endsWhereLinkMayBe(last, world.limits) &&
+  const { position } = journal.knownEnd;
+  const mayContinue = isNearExtentEnd(last, world.limits) &&
     await mayBeLink(last, { world, position });
-  if (!mayGoOn) return { isContinued: "no", position };
-  const search = new ContinuationSearch(last, { world, end: journal.known });
+  if (!mayContinue) return { isContinued: "no", position };
+  const search = new ContinuationSearch(last, { world, end: journal.knownEnd });
   return { isContinued: await search.searchFreeSpace(unclaimed(image, world)), position };
 }
 
 /** Returns whether the extent is full enough that the bad frame, or the one after it, could be a link. */
-function endsWhereLinkMayBe({ sizeBytes, usedBytes }: ExtentImage, limits: StorageLimits): boolean {
+function isNearExtentEnd({ sizeBytes, usedBytes }: ExtentImage, limits: StorageLimits): boolean {
   const { frameBytesTarget, extentWriteBytesMin } = limits;
   const longest = frameBytes(frameBytesTarget + extentWriteBytesMin);
   return sizeBytes - usedBytes <= 2 * LINK_BYTES + RECORDS_RESERVE_BYTES + 2 * longest;
@@ -105,7 +105,8 @@ async function mayBeLink(
   const isHeaderComplete = header.logId === CATALOG_LOG_ID &&
     header.journalEpoch === journalEpoch &&
     header.generation === generation && header.count > 0 && header.entryCount === 0 &&
-    header.firstPosition === position && header.firstOffset === 0 && header.lag <= position &&
+    header.firstPosition === position && header.firstOffset === 0 &&
+    header.unsyncedPositions <= position &&
     !header.isContinued && end <= sizeBytes;
   if (!isHeaderComplete || header.bodyBytes === LINK_BODY_BYTES) return true;
   if (isLinkRecord(buffer.subarray(FRAME_HEADER_BYTES + RECORD_HEADER_BYTES))) return true;
@@ -184,48 +185,50 @@ class ContinuationSearch {
     const { logger } = this.#world;
     let bytes = 0;
     for (const { start, end } of [...free.values()].flat()) bytes += end - start;
-    const text = "journal ends in an invalid frame; searching free space for a continuation";
+    const text = "journal ends in an invalid frame; searching free space for later journal frames";
     logger.log("info", text, { bytes });
     let searchedBytes = 0, loggedBytes = 0;
     for (const [file, ranges] of free) {
       for (const { start, end } of ranges) {
         for (let at = start; at < end; at += SEARCH_BYTES) {
           const length = Math.min(SEARCH_BYTES, end - at);
-          if (await this.#isBetween(file, at, length)) return "synced";
+          if (await this.#hasContinuationIn(file, at, length)) return "synced";
           searchedBytes += length;
           if (searchedBytes - loggedBytes < PROGRESS_BYTES) continue;
           loggedBytes = searchedBytes;
-          logger.log("info", "searching free space for a journal continuation", {
+          logger.log("info", "searching free space for later journal frames", {
             searchedBytes,
             bytes,
           });
         }
       }
     }
-    logger.log("info", "found no journal continuation in free space", { bytes });
+    logger.log("info", "found no later synced journal frames in free space", { bytes });
     return this.#hasUnsynced ? "unsynced" : "no";
   }
 
-  async #isBetween(file: DataFile, start: number, length: number): Promise<boolean> {
+  async #hasContinuationIn(file: DataFile, start: number, length: number): Promise<boolean> {
     if (file.disk === null) return false;
     const got = await this.#tryRead(file.disk, start, length);
-    if (got === null) return await this.#isInAnyBlock(file, start, length);
+    if (got === null) return await this.#hasContinuationInBlocks(file, start, length);
     for (let at = 0; at + FRAME_HEADER_BYTES <= got; at += EXTENT_ALIGN_BYTES) {
-      if (this.#isNext(at) && await this.#isAt(file, start + at)) return true;
+      if (this.#isLaterJournalHeader(at) && await this.#hasContinuationAt(file, start + at)) {
+        return true;
+      }
     }
     return false;
   }
 
   /** Searches block by block, and skips unreadable blocks. The journal's known extents are read separately. */
-  async #isInAnyBlock(file: DataFile, start: number, length: number): Promise<boolean> {
+  async #hasContinuationInBlocks(file: DataFile, start: number, length: number): Promise<boolean> {
     let bad = 0, firstBad = 0;
     for (let at = start; at < start + length; at += EXTENT_ALIGN_BYTES) {
       const got = await this.#tryRead(file.disk!, at, FRAME_HEADER_BYTES);
       if (got === null && bad++ === 0) firstBad = at;
-      if (got !== FRAME_HEADER_BYTES || !this.#isNext(0)) continue;
-      if (await this.#isAt(file, at)) return true;
+      if (got !== FRAME_HEADER_BYTES || !this.#isLaterJournalHeader(0)) continue;
+      if (await this.#hasContinuationAt(file, at)) return true;
     }
-    const text = "failed to read free space; it may contain a journal continuation";
+    const text = "failed to read free space; it may contain later journal frames";
     const where = { file: file.name, fileOffset: firstBad, blocks: bad };
     this.#world.logger.log("warn", text, where);
     return false;
@@ -244,7 +247,7 @@ class ContinuationSearch {
   }
 
   /** Returns whether the buffer at `at` holds a frame header of a later journal extent. */
-  #isNext(at: number): boolean {
+  #isLaterJournalHeader(at: number): boolean {
     const header = this.#header;
     decodeFrameHeader(this.#view, at, header);
     const { journalEpoch, generation } = this.#last;
@@ -254,7 +257,7 @@ class ContinuationSearch {
   }
 
   /** Returns whether the frames starting at this header show that records after the journal's end were synced. */
-  async #isAt(file: DataFile, start: number): Promise<boolean> {
+  async #hasContinuationAt(file: DataFile, start: number): Promise<boolean> {
     const header = this.#header;
     const at = { position: header.firstPosition, offset: header.firstOffset, payload: 0 };
     const sizeBytes = file.sizeBytes - start;
@@ -267,8 +270,8 @@ class ContinuationSearch {
       windowBytes: WINDOW_BYTES,
     });
     while (await cursor.validate() === "frame") {
-      const { firstPosition, lag } = cursor.header;
-      if (firstPosition - lag > this.#end.position) return true;
+      const { firstPosition, unsyncedPositions } = cursor.header;
+      if (firstPosition - unsyncedPositions > this.#end.position) return true;
       this.#hasUnsynced = true;
       cursor.advance();
     }

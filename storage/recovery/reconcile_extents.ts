@@ -2,9 +2,10 @@
  * Resolves overlaps between the extents of logs and of the journal.
  *
  * When a log allocates a new extent, it shrinks the previous one to its used size. In the same cycle, the journal may
- * allocate its own next extent in the freed space. The record of the shrink is then in the new journal extent, and the
- * link to that extent is in the old one. A crash may persist the link but not the record. The overlap then proves that
- * the extent was shrunk. ⛔ Without this step, two owners would write to the same space.
+ * allocate its own next extent in the freed space. The catalog record of the shrink is then in the new journal extent,
+ * and the link to that extent is in the old journal extent. A crash may persist the link but not the record. In that
+ * case, the overlap proves that the log's extent was shrunk. ⛔ Without this step, the log and the journal would write
+ * to the same space.
  *
  * @module
  */

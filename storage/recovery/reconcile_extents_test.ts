@@ -10,7 +10,7 @@ function extent(fileNumber: number, start: number, sizeBytes: number): ExtentIma
 }
 
 function logOf(...extents: ExtentImage[]): LogImage {
-  const rest = { durability: null, isUncertain: false, start: START, known: START, damage: [] };
+  const rest = { durability: null, isUncertain: false, start: START, knownEnd: START, damage: [] };
   return { id: 2, name: "log", extents, ...rest };
 }
 

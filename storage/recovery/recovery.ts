@@ -89,9 +89,9 @@ export interface Recovered {
 }
 
 /** Number of log tails that are probed per disk call. */
-const PROBES_AT_ONCE = 512;
+const PROBES_PER_BATCH = 512;
 /** Maximum number of concurrent tail scans. */
-const SCANS_AT_ONCE = 16;
+const SCAN_CONCURRENCY = 16;
 
 /** A decoded checkpoint and its source file. */
 export interface FoundCheckpoint {
@@ -139,7 +139,7 @@ export async function readCheckpoint(
   }
   const newest = found.sort((a, b) => b.image.sequence - a.image.sequence)[0];
   if (newest !== undefined) {
-    // The two files are written alternately. Only a new store has just one.
+    // The two files are written alternately, so only a new store has a single checkpoint file.
     if (newest.image.sequence > 1) damaged.push(...missing);
     const cold = new FoundColdLogs(disk, { crc, image: newest.image });
     if (newest.image.coldList !== undefined) await cold.addTo(newest.image.logs);
@@ -156,8 +156,8 @@ export const NO_CHECKPOINT: string = `${CHECKPOINT_NAMES.join(" and ")} are miss
 async function rejectForeign(disk: ReadableDisk, damaged: readonly string[]): Promise<void> {
   if (damaged.length > 0) {
     throw new ForeignDirectoryError(
-      `The data directory's index (${CHECKPOINT_NAMES.join(" and ")}) is corrupt or belongs to ` +
-        `another program. Nothing was changed. Restore either file. If both are lost: ${preserveDirectoryAdvice()}`,
+      `The checkpoint files ${CHECKPOINT_NAMES.join(" and ")} are not valid Walrus checkpoints. ` +
+        `Nothing was changed. Check the directory path, or restore either file. If both are lost: ${preserveDirectoryAdvice()}`,
     );
   }
   const hasData = (await disk.list()).some(({ name }) => dataFileNumber(name) !== null);
@@ -176,7 +176,7 @@ export async function recover(
 ): Promise<Recovered> {
   const startMs = world.clock.nowMs();
   const { cold, isFallback } = checkpoint;
-  if (!world.isReadOnly) cold.mustBeUsable();
+  if (!world.isReadOnly) cold.assertRecoverable();
   const clean = checkpoint.image.isClean && !isFallback;
   const report: RecoveryReport = {
     clean,
@@ -196,7 +196,7 @@ export async function recover(
   const recovery = new Recovery(checkpoint.image, { ...world, cold, files, key }, report);
   // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may have been reused.
   if (!isFallback) recovery.heldExtents.push(...older);
-  if (report.clean) recovery.mustHaveFilesOf(checkpoint.image.logs);
+  if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
   const { journaled, unsyncedFrames, heldExtents, catalogCorruption, missing } = recovery;
   for (const log of image.logs) summarize(log, report);
@@ -228,7 +228,7 @@ class Recovery {
 
   async run(): Promise<StoreImage> {
     const image = await this.#replayCatalog();
-    this.mustHaveFilesOf(image.logs);
+    this.requireFilesOf(image.logs);
     // A log that is still cold was synced and has had no appends since.
     const logs = image.logs.filter(({ cold, id }) => id !== CATALOG_LOG_ID && cold === undefined);
     await this.#scanTails(logs);
@@ -238,7 +238,7 @@ class Recovery {
   }
 
   /** @throws {MissingFileError} if a file that contains these logs or a held extent is missing. */
-  mustHaveFilesOf(logs: readonly LogImage[]): void {
+  requireFilesOf(logs: readonly LogImage[]): void {
     const cold = logs.some((log) => log.cold !== undefined) ? this.#world.cold.ranges() : [];
     this.missing = findMissing(this.#world.files, {
       storeId: this.#image.storeId,
@@ -260,7 +260,7 @@ class Recovery {
       if (catalog.damage.length === 0) applyRecords(replay, body, journalEpoch);
     });
     // Check for missing files first, because they make the journal appear torn or corrupt.
-    this.mustHaveFilesOf([catalog]);
+    this.requireFilesOf([catalog]);
     this.#recordScan(scan);
     const [damage] = catalog.damage;
     if (damage !== undefined) {
@@ -277,7 +277,7 @@ class Recovery {
     const image = replay.finish();
     const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
     reconcileExtents(logs, [...catalog.extents, ...scan.truncatedExtents]);
-    if (damage === undefined) await this.#mustEndHere(image, finding);
+    if (damage === undefined) await this.#verifyJournalEnd(image, finding);
     if (this.catalogCorruption === null) this.#recordTorn(catalog, finding);
     this.#catalogIsTorn = finding.torn !== null || damage !== undefined;
     this.journaled = replay.journaled;
@@ -285,7 +285,7 @@ class Recovery {
   }
 
   /** Verifies that a torn journal has no continuation. A corrupt link to the next extent also looks like a torn end. */
-  async #mustEndHere(image: StoreImage, finding: TailFinding): Promise<void> {
+  async #verifyJournalEnd(image: StoreImage, finding: TailFinding): Promise<void> {
     const location = finding.torn ?? finding.lostFrom;
     if (location === null) return;
     const world = { ...this.#world, coldRanges: this.#world.cold.ranges() };
@@ -306,19 +306,19 @@ class Recovery {
   async #scanTails(logs: readonly LogImage[]): Promise<void> {
     const pending: LogImage[] = [];
     const growing = logs.filter((log) => this.#mayHaveGrown(log));
-    for (let from = 0; from < growing.length; from += PROBES_AT_ONCE) {
-      pending.push(...await this.#probe(growing.slice(from, from + PROBES_AT_ONCE)));
+    for (let from = 0; from < growing.length; from += PROBES_PER_BATCH) {
+      pending.push(...await this.#probe(growing.slice(from, from + PROBES_PER_BATCH)));
     }
     const work = async () => {
       for (let log = pending.pop(); log !== undefined; log = pending.pop()) {
         const scan = new TailScan(log, this.#world);
         const finding = await scan.run(() => {});
-        const isCopy = this.#journalHasAllFrom(log.known.position, log);
+        const isCopy = this.#journalHasAllFrom(log.knownEnd.position, log);
         if (!isCopy) this.#recordTorn(log, finding);
         this.#recordScan(scan);
       }
     };
-    await Promise.all(Array.from({ length: SCANS_AT_ONCE }, work));
+    await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, work));
   }
 
   /**
@@ -345,7 +345,7 @@ class Recovery {
 
   #probeOf(log: LogImage): DiskRead | null {
     const last = log.extents.at(-1);
-    if (last === undefined || last.first.position > log.known.position) return null;
+    if (last === undefined || last.first.position > log.knownEnd.position) return null;
     const location = last.usedBytes;
     const file = this.#world.files.get(last.fileNumber).disk;
     const rest = last.sizeBytes - location;
@@ -378,7 +378,7 @@ class Recovery {
   #recordTorn(log: LogImage, finding: TailFinding): void {
     if (finding.torn === null) return;
     log.isUncertain = true;
-    this.#report.torn.push({ log: log.name, position: log.known.position, ...finding.torn });
+    this.#report.torn.push({ log: log.name, position: log.knownEnd.position, ...finding.torn });
   }
 
   /**
@@ -389,7 +389,7 @@ class Recovery {
   #applyJournaled(log: LogImage): void {
     const data = this.journaled.get(log.id);
     if (data === undefined) return;
-    let end = log.known.position;
+    let end = log.knownEnd.position;
     let isCorrupt = false, isTruncated = false;
     const joined: DataRecords[] = [];
     for (const [index, record] of data.entries()) {
@@ -456,15 +456,15 @@ function isSameBoot(image: StoreImage, bootId: string): boolean {
 /** Marks the range from the log's known end to this record as corrupt. */
 function recordLostExtentTail(log: LogImage, { position, offset }: DataRecords): void {
   const last = log.extents.at(-1);
-  const next = { position, offset, payload: log.known.payload };
+  const next = { position, offset, payload: log.knownEnd.payload };
   log.damage.push({
     fileNumber: last?.fileNumber ?? 0,
     fileOffset: (last?.start ?? 0) + (last?.usedBytes ?? 0),
-    first: { ...log.known },
+    first: { ...log.knownEnd },
     next,
   });
   dropTrimmedCorruptRanges(log);
-  log.known = { ...next };
+  log.knownEnd = { ...next };
 }
 
 function applyRecords(replay: CatalogReplay, body: Uint8Array, journalEpoch: number): void {
@@ -488,8 +488,8 @@ function decodeOrThrow(replay: () => void): void {
     if (!(error instanceof MalformedError)) throw error;
     // The checksum is valid, but the record is malformed. Fail instead of guessing.
     throw new ForeignDirectoryError(
-      `Failed to decode the catalog (${error.message}). Restore the data directory from a ` +
-        `replica or a backup.`,
+      `The journal contains an invalid record (${error.message}). Restore the data directory ` +
+        `from a replica or a backup.`,
       { cause: error },
     );
   }
@@ -498,7 +498,7 @@ function decodeOrThrow(replay: () => void): void {
 function summarize(log: LogImage, report: RecoveryReport): void {
   if (log.id === CATALOG_LOG_ID) return;
   report.logs++;
-  report.bytes += log.known.payload - log.start.payload;
+  report.bytes += log.knownEnd.payload - log.start.payload;
   for (const damage of log.damage) {
     report.damaged.push({ log: log.name, ...toCorruptRange(damage) });
   }

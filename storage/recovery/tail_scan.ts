@@ -94,10 +94,10 @@ export class TailScan {
   }
 
   async run(onFrame: OnFrame): Promise<TailFinding> {
-    const { extents, known } = this.#log;
-    copyPoint(this.#at, known);
+    const { extents, knownEnd } = this.#log;
+    copyPoint(this.#at, knownEnd);
     let index = extents.length - 1;
-    while (index > 0 && extents[index]!.first.position > known.position) index--;
+    while (index > 0 && extents[index]!.first.position > knownEnd.position) index--;
     let location = extents[index]?.usedBytes ?? 0;
     let torn: TailFinding["torn"] = null;
     let lostFrom: TailFinding["lostFrom"] = null;
@@ -127,7 +127,7 @@ export class TailScan {
       break;
     }
     this.#truncateOpenBatch();
-    copyPoint(known, this.#at);
+    copyPoint(knownEnd, this.#at);
     return { torn, lostFrom };
   }
 
@@ -208,8 +208,12 @@ export class TailScan {
     const cursor = this.#cursor(image, 0);
     copyPoint(cursor.at, image.first);
     if (await cursor.validate() !== "frame") return await cursor.findAfter();
-    const { firstPosition, lag } = cursor.header;
-    const found = { location: 0, first: { ...image.first }, syncedPosition: firstPosition - lag };
+    const { firstPosition, unsyncedPositions } = cursor.header;
+    const found = {
+      location: 0,
+      first: { ...image.first },
+      syncedPosition: firstPosition - unsyncedPositions,
+    };
     const later = await cursor.findAfter();
     if (later !== null) {
       found.syncedPosition = Math.max(found.syncedPosition, later.syncedPosition);

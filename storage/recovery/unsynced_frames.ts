@@ -1,8 +1,8 @@
 /**
  * Tracks which of the recovered frames may exist only in the page cache.
  *
- * Each frame records its log's synced position at write time (see *lag* in frame.ts). In the journal, all frames before
- * that position are on disk. The remainder, usually the last cycle's frames, is rewritten by write_back.ts.
+ * Each frame records its log's synced position at write time (`unsyncedPositions` in frame.ts). In the journal, all
+ * frames before that position are on disk. write_back.ts rewrites the remainder, usually the last cycle's frames.
  *
  * ⛔ This does not hold for the extents of other logs, whose records may have been synced only in the journal:
  *
@@ -51,7 +51,7 @@ export class UnsyncedFrames {
     { location, at, header }: { location: number; at: LogPoint; header: FrameHeader },
   ): void {
     const isJournal = this.#logId === CATALOG_LOG_ID;
-    const syncedPosition = isJournal ? header.firstPosition - header.lag : -1;
+    const syncedPosition = isJournal ? header.firstPosition - header.unsyncedPositions : -1;
     const endPosition = header.firstPosition + header.count;
     const last = this.ranges.at(-1);
     const isContinued = last !== undefined && last.extent === extent &&

@@ -18,7 +18,13 @@ function unsyncedOf(logId: number): [first: number, end: number][] {
   };
   const frames = new UnsyncedFrames(logId);
   for (let position = 0; position < 3; position++) {
-    const header = { ...new FrameHeader(), logId, count: 1, lag: 0, firstPosition: position };
+    const header = {
+      ...new FrameHeader(),
+      logId,
+      count: 1,
+      unsyncedPositions: 0,
+      firstPosition: position,
+    };
     frames.add(extent, { location: position * 100, at: { ...ORIGIN, position }, header });
   }
   return frames.ranges.map(({ at, endPosition }) => [at.position, endPosition]);

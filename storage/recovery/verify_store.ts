@@ -129,7 +129,7 @@ export async function verifyStore(
     const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];
     const { cold } = checkpoint;
-    for (const chosen of chosenOf(image.logs, visitor)) {
+    for (const chosen of selectLogs(image.logs, visitor)) {
       // Load into a copy, so that only one cold log's extents are in memory at a time.
       const log = { ...chosen };
       if (log.cold !== undefined) await cold.makeWarm([log]);
@@ -161,7 +161,7 @@ export async function verifyStore(
   }
 }
 
-function chosenOf(logs: readonly LogImage[], visitor: EntryVisitor | null): LogImage[] {
+function selectLogs(logs: readonly LogImage[], visitor: EntryVisitor | null): LogImage[] {
   const users = logs.filter(({ id }) => id !== CATALOG_LOG_ID);
   if (visitor === null) return users;
   const byName = new Map(users.map((log) => [log.name, log]));
@@ -191,8 +191,8 @@ class Verifier {
       log.endPayload += payloadBytesOf(record)!;
     }
     // Report corrupt ranges whose extent was freed because it contained nothing else.
-    const gone = log.damaged.filter(({ first }) => log.extentAt(first.position) < 0);
-    for (const damage of gone) {
+    const freedRanges = log.damaged.filter(({ first }) => log.extentAt(first.position) < 0);
+    for (const damage of freedRanges) {
       this.bad.push({ log: log.name, ...toCorruptRange(damage), kind: "corrupt" });
     }
     for (const [index, extent] of log.extents.entries()) {
@@ -220,17 +220,17 @@ class Verifier {
     log: LogState,
     { index, extent }: { index: number; extent: Extent },
   ): Promise<number> {
-    const reach = log.extentEnd(index);
+    const validEnd = log.extentEnd(index);
     const cursor = new ExtentCursor(extent, this.#source, {
       logId: log.id,
-      reach,
+      validEnd,
       at: extent.first,
       location: 0,
       endLocation: extent.usedBytes,
       windowBytes: WINDOW_BYTES,
     });
     let frames = 0;
-    while (cursor.at.position < reach.position) {
+    while (cursor.at.position < validEnd.position) {
       const verdict = cursor.tryValidate() ?? await cursor.validate();
       if (verdict === "frame" && cursor.isBodyComplete()) {
         frames++;
@@ -238,7 +238,7 @@ class Verifier {
         this.#visitRecords(log, {
           at: cursor.at,
           bytes: cursor.body(),
-          endPosition: reach.position,
+          endPosition: validEnd.position,
         });
         cursor.advance();
         continue;

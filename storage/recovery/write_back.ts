@@ -33,7 +33,7 @@ const WINDOW_BYTES_MAX = 1 << 20;
 const COMMIT_BYTES = 1 << 20;
 const COMMIT_WRITES = 256;
 /** Number of logs that are read concurrently. Their data is not in the page cache. */
-const READ_AT_ONCE = 32;
+const READ_CONCURRENCY = 32;
 
 /** Dependencies of {@link writeBack}. */
 interface WriteBackWorld extends FrameSource {
@@ -61,7 +61,7 @@ export async function writeBack(
     }
     return true;
   };
-  const added = await Promise.all(Array.from({ length: READ_AT_ONCE }, addSome));
+  const added = await Promise.all(Array.from({ length: READ_CONCURRENCY }, addSome));
   if (added.includes(false)) return null;
   await back.finish();
   return back.bytes;

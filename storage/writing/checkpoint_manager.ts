@@ -99,7 +99,10 @@ export class CheckpointManager {
   #writing: Promise<void> = Promise.resolve();
   /** Earliest time to create a file in advance. `Infinity` while a creation is in progress. */
   #growAheadAtMs = -Infinity;
-  /** Whether busy logs are moved. False on a full disk until the next checkpoint starts, to avoid futile attempts. */
+  /**
+   * Whether the journaled records of busy logs are moved to their extents. After a move runs out of space, it is false
+   * until the next checkpoint starts, because further attempts would also fail.
+   */
   #isMovingBusy = true;
   #isFullLogged = false;
   /** Replay start locations of the two checkpoints on disk. */
@@ -131,7 +134,7 @@ export class CheckpointManager {
     return this.#olderStart.serial;
   }
 
-  /** The prefix of a journal extent that ⛔ neither checkpoint needs. Earlier journal extents are already free. */
+  /** The obsolete prefix of a journal extent. ⛔ Neither checkpoint may need it. Earlier extents are already free. */
   get obsoleteJournal(): { extent: Extent; bytes: number } | null {
     const { extent, bytes } = this.#olderStart;
     const isKept = extent !== null && this.#options.journal.log.extents.includes(extent);
@@ -169,12 +172,13 @@ export class CheckpointManager {
     this.#maybeGrowAhead();
     const { reserve } = this.#options;
     reserve.setJournaledBytes(this.commit.journaled.bytes);
-    if (this.#isEpochExhausted) this.commit.restartLater();
+    if (this.#isEpochExhausted) this.commit.requestNewEpoch();
     const newBytes = this.commit.journalBytes - this.#seenJournalBytes;
     this.#seenJournalBytes += newBytes;
     if (this.commit.wasOutOfSpace) this.#isMovingBusy = false;
     if (this.#active === null && this.#isDue()) {
-      // ⛔ Replay would add these extents twice. Skip moving busy logs, so the checkpoint starts after the next cycle.
+      // ⛔ Don't start a checkpoint while the records of new extents are unwritten, because replay would add those
+      // extents twice. Return without starting another move, so that the checkpoint can start after the next cycle.
       if (this.commit.filling.hasNewExtents) return;
       this.#beginCheckpoint();
     }
@@ -196,8 +200,8 @@ export class CheckpointManager {
   }
 
   /**
-   * Bounds memory while a slow checkpoint write delays the next checkpoint. That one is skipped, but the journaled
-   * records move as if it had started. All of them must move, because each buffer holds records of all logs.
+   * Bounds memory while a slow checkpoint write delays the next checkpoint. The delayed checkpoint is skipped, but the
+   * journaled records move as if it had started. All of them must move, because each buffer holds records of all logs.
    */
   #checkOverdue(): void {
     const { journalBytes, journaled } = this.commit;
@@ -321,7 +325,7 @@ export class CheckpointManager {
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       this.#logFull();
-      this.commit.restartLater();
+      this.commit.requestNewEpoch();
     }
   }
 
@@ -345,7 +349,7 @@ export class CheckpointManager {
    * Starts a journal epoch: picks a random epoch number, starts a new journal, copies all journaled records into it,
    * and writes both checkpoints. This invalidates all unacknowledged frames of earlier epochs.
    *
-   * @throws {DiskError} The on-disk state that recovery depends on is then unchanged.
+   * @throws {DiskError} The on-disk state that recovery depends on is unchanged after an error.
    */
   async begin(cycle: Cycle | null): Promise<void> {
     const { journal, checkpointWriter } = this.#options;
@@ -497,16 +501,16 @@ export class CheckpointManager {
     const { clock, logger } = this.#store;
     active.isWriting = true;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
-    const mustBeCurrent = () => {
+    const throwIfSuperseded = () => {
       if (this.#active !== active) throw new Error("checkpoint superseded by a new journal epoch");
     };
     const pause = async () => {
       await clock.turns.next("checkpoint");
-      mustBeCurrent();
+      throwIfSuperseded();
     };
     const sync = async () => {
       await this.commit.syncWritten();
-      mustBeCurrent();
+      throwIfSuperseded();
     };
     try {
       await checkpointWriter.write(() => this.#image(active.journal), { pause, sync });

@@ -29,7 +29,7 @@ export interface CheckpointWriterOptions {
   cold: ColdStorage;
   reserve: Pick<Reserve, "growForCheckpoint">;
   /** Throws once the store has failed. */
-  mustNotHaveFailed: () => void;
+  throwIfFailed: () => void;
   /** Sequence number of the newest checkpoint. */
   sequence: number;
 }
@@ -41,7 +41,7 @@ export class CheckpointWriter {
   readonly #store: StoreParts;
   readonly #cold: ColdStorage;
   readonly #reserve: CheckpointWriterOptions["reserve"];
-  readonly #mustNotHaveFailed: () => void;
+  readonly #throwIfFailed: () => void;
   /** Sequence number of the newest checkpoint. */
   #sequence: number;
   #lastBytes = 0;
@@ -51,12 +51,12 @@ export class CheckpointWriter {
 
   constructor(
     store: StoreParts,
-    { cold, mustNotHaveFailed, reserve, sequence }: CheckpointWriterOptions,
+    { cold, throwIfFailed, reserve, sequence }: CheckpointWriterOptions,
   ) {
     this.#store = store;
     this.#cold = cold;
     this.#reserve = reserve;
-    this.#mustNotHaveFailed = mustNotHaveFailed;
+    this.#throwIfFailed = throwIfFailed;
     this.#sequence = sequence;
   }
 
@@ -71,8 +71,8 @@ export class CheckpointWriter {
   /**
    * Replaces the older checkpoint. Without `pauses`, all data that the checkpoint references must already be synced.
    *
-   * ⛔ `describe` is called only after earlier writes finish, because logs may be created until then. If a checkpoint
-   * contained such a log with a stale next id, the next process would reuse the id and lose one of the two logs.
+   * ⛔ `describe` is called only after earlier writes finish, because logs may be created during those writes. If a
+   * checkpoint contained such a log but a stale `nextLogId`, the next process would reuse the id and lose a log.
    *
    * @throws {DiskError}
    */
@@ -126,7 +126,7 @@ export class CheckpointWriter {
     if (growing !== undefined) await growing;
     const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
     // ⛔ Never write after a store failure. The next start would trust the checkpoint and free the last copy of records.
-    this.#mustNotHaveFailed();
+    this.#throwIfFailed();
     await disk.writeSmall(name, bytes);
     this.#sequence = sequence;
     const releasing = this.#cold.afterCheckpoint();

@@ -1,5 +1,6 @@
 /**
- * The interface through which checkpoints and the eraser use the cold list. Implemented by `../cold/cold_logs.ts`.
+ * The interface through which checkpoints and the eraser use the cold list, the on-disk index of sealed logs.
+ * Implemented by `../cold/cold_logs.ts`.
  *
  * @module
  */
@@ -13,7 +14,7 @@ export interface ColdStorage {
   /** Whether a deleted log's space is still allocated because its cold record was unreadable. */
   readonly hasLostSpace: boolean;
   /**
-   * Updates the cold list before a checkpoint with a mark is encoded. `pause` yields to the event loop. Returns a
+   * Updates the cold list before a background checkpoint is encoded. `pause` yields to the event loop. Returns a
    * promise only if there is work, and never rejects.
    */
   beforeCheckpoint(pause: () => Promise<void>): Promise<void> | undefined;

@@ -15,7 +15,7 @@ import type { StorageLimits } from "../layout/mod.ts";
 /** Maximum delay regardless of disk latency, in milliseconds. */
 const DELAY_MS_MAX = 5;
 /** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
-const ENOUGH_SHARE = 7 / 8;
+const TARGET_FRACTION = 7 / 8;
 /** Maximum number of commits that skip the delay. The number doubles after each delay that times out. */
 const SKIPPED_MAX = 512;
 /** Decay of the skip count per successful delay. Timers fire milliseconds late, so nine in ten delays must succeed. */
@@ -42,7 +42,7 @@ export class CommitDelay {
 
   /** Called after each commit that synced. `bytes` counts its appends and those waiting for the next commit. */
   recordCommit({ bytes, endMs, startMs }: { bytes: number; startMs: number; endMs: number }): void {
-    this.#enoughBytes = bytes < this.#bytesMin ? 0 : ENOUGH_SHARE * bytes;
+    this.#enoughBytes = bytes < this.#bytesMin ? 0 : TARGET_FRACTION * bytes;
     this.#untilMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
 

@@ -51,7 +51,10 @@ export class Cycle {
    * this cycle commits. Otherwise replay would add the extents twice or miss them.
    */
   hasNewExtents = false;
-  /** Whether it inherited records from a cycle that ran out of space. They wait for other work to avoid a busy loop. */
+  /**
+   * Whether this cycle inherited catalog records from a cycle that ran out of space. Those records do not trigger a
+   * cycle by themselves, which would be a busy loop on a full disk.
+   */
   hasRejectedRecords = false;
   pendingBytes = 0;
   /** Whether any of its logs requires a sync before acknowledgement. */
@@ -137,7 +140,7 @@ export class Cycle {
   }
 
   /** Prepends the catalog records of a rejected cycle. Avoids spread arguments, which could overflow the stack. */
-  recordFirst(records: readonly CatalogRecord[]): void {
+  prependRecords(records: readonly CatalogRecord[]): void {
     this.hasRejectedRecords = true;
     const later = this.records.splice(0);
     for (const record of records) this.records.push(record);
@@ -255,7 +258,7 @@ class CycleData implements JournalDataList, JournalData {
   position = 0;
   offset = 0;
   parts!: readonly BufferedRecords[];
-  /** Their indexes in `Cycle.dirty`. */
+  /** The indexes of those logs in `Cycle.dirty`. */
   readonly indexes: number[] = [];
   readonly #cycle: Cycle;
 
@@ -299,7 +302,7 @@ export class CycleLayout {
   /** Whether this cycle is a single-log write, which goes directly to the log's extents. */
   #isSingleLog = false;
   /** Number of catalog records in the cycle before the layout added its own. */
-  #givenRecords = 0;
+  #originalRecordCount = 0;
 
   constructor(store: StoreParts, journal: Journal, placer: ExtentPlacer) {
     this.#store = store;
@@ -324,7 +327,7 @@ export class CycleLayout {
    */
   layOut(cycle: Cycle): Promise<void> | undefined {
     this.begin();
-    this.#givenRecords = cycle.records.length;
+    this.#originalRecordCount = cycle.records.length;
     const data = this.data = new CycleData(cycle);
     const { dirty, pendingBytes } = cycle;
     this.#isSingleLog = dirty.length > 0 &&
@@ -360,7 +363,10 @@ export class CycleLayout {
     if (isPlaced) {
       if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
     } else if (fitsJournalRecord(cycle.partsAt(index))) data.indexes.push(index);
-    else throw new DiskError("allocate", "NoSpace", "", `no space for an extent of ${log.name}`);
+    else {
+      const text = `Failed to allocate space for log ${log.name}: the disk is full.`;
+      throw new DiskError("allocate", "NoSpace", "", text);
+    }
   }
 
   /** Lays out the logs in `movingToExtents`. Their new appends are already allocated in extents or in the journal. */
@@ -404,7 +410,7 @@ export class CycleLayout {
     this.#singleLog.invalidate();
     for (const extent of this.#journal.log.rollBack()) this.#store.files.release(extent.range);
     this.#placer.undo({ isUntouched });
-    return isUntouched ? cycle.records.slice(0, this.#givenRecords) : null;
+    return isUntouched ? cycle.records.slice(0, this.#originalRecordCount) : null;
   }
 
   #writesToExtents(cycle: Cycle, index: number): boolean {

@@ -58,7 +58,7 @@ export interface EraserOptions {
   readonly cold: ColdStorage;
   readonly commit: GroupCommit;
   readonly journal: Journal;
-  /** Returns all logs except the journal and the cold logs, which have no stale ranges (C5). */
+  /** Returns all logs except the journal and the cold logs. Cold logs have no stale ranges. */
   readonly logs: () => Iterable<LogState>;
 }
 
@@ -129,7 +129,7 @@ export class Eraser {
 
   /** Cancels the running pass at its next step. The next process erases the remainder. */
   stop(): Promise<void> {
-    this.#stop.abort(new LogClosedError("The store is closed."));
+    this.#stop.abort(new LogClosedError("The log store is closed."));
     return this.#pass;
   }
 
@@ -158,7 +158,10 @@ export class Eraser {
     }
   }
 
-  /** Forces the checkpoint that the cold list needs, which an idle store never writes. Observers receive failures. */
+  /**
+   * Forces a checkpoint, because the cold list is updated only with a checkpoint and an idle store writes none. A
+   * failure is reported to the checkpoint observers, not to the caller.
+   */
   async #checkpointForColdList(): Promise<void> {
     const { checkpoints, cold } = this.#options;
     if (this.#stop.signal.aborted || !cold.needsCheckpoint) return;
@@ -174,11 +177,11 @@ export class Eraser {
     }
   }
 
-  /** Erases the currently stale ranges. Later ones wait for the next pass, so a pass also finishes under load. */
+  /** Erases the currently stale ranges. Ranges freed later wait for the next pass, so a pass finishes under load. */
   async #eraseStale(): Promise<void> {
     const { checkpoints, commit, journal } = this.#options, { files } = this.#store;
-    const passed = checkpoints.obsoleteJournal, { hasLostSpace } = this.#options.cold;
-    if (passed !== null) markStale({ ...passed.extent.range, length: passed.bytes });
+    const obsolete = checkpoints.obsoleteJournal, { hasLostSpace } = this.#options.cold;
+    if (obsolete !== null) markStale({ ...obsolete.extent.range, length: obsolete.bytes });
     for (const file of files.all()) file.beginErasure();
     const isDone = () => [...files.all()].every(({ erasing }) => erasing.freeBytes === 0);
     for (let round = 0; round < ROUNDS_MAX && !isDone(); round++) {
@@ -192,15 +195,29 @@ export class Eraser {
     }
     await this.#sync();
     if (hasLostSpace) {
-      throw new Error("The extents of a deleted log are unknown until the cold list is rewritten.");
+      throw new Error(
+        "Failed to erase a deleted log: its index record is corrupt. Its data is erased after the sealed-log index is rewritten.",
+      );
     }
     if (isDone()) return;
+    const { name } = [...files.all()].find(({ erasing }) => erasing.freeBytes > 0)!;
+    const corrupt = [...this.#options.logs()].find(({ damaged, extents }) =>
+      damaged.length > 0 &&
+      extents.some(({ range: { file, length, start } }) =>
+        file.erasing.overlaps(start, start + length)
+      )
+    );
     throw new Error(
-      "Failed to erase some deleted data: its space belongs to a log that is corrupt or is being modified.",
+      corrupt === undefined
+        ? `Failed to erase deleted data in ${name}: the space is being modified concurrently. The next pass retries.`
+        : `Failed to erase deleted data in the unused space of log ${corrupt.name}: the log is corrupt.`,
     );
   }
 
-  /** Punches excess free space. Retains some in the first files for the journal, because overwrites commit faster. */
+  /**
+   * Punches holes in excess free space. Retains some free space in the first files for the journal, because
+   * overwriting allocated blocks is faster than writing to new blocks.
+   */
   async #punchSurplus(): Promise<void> {
     const { files, limits } = this.#store;
     let keptBytes = 0;
@@ -278,8 +295,8 @@ export class Eraser {
     if (!this.#isSettled(log, extent) || log.damaged.length > 0) return unused;
     const { start, length } = extent.range;
     unused.add(start + extent.usedBytes, start + length);
-    const passed = this.#options.checkpoints.obsoleteJournal;
-    if (passed?.extent === extent) unused.add(start, start + passed.bytes);
+    const obsolete = this.#options.checkpoints.obsoleteJournal;
+    if (obsolete?.extent === extent) unused.add(start, start + obsolete.bytes);
     return unused;
   }
 

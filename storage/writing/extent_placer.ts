@@ -242,7 +242,7 @@ export class ExtentPlacer {
   }
 }
 
-/** Returns whether an operation ran out of space. Excludes syncs, because a sync that fails this way has lost data. */
+/** Returns whether an operation ran out of space. Excludes syncs, because a sync that runs out of space loses data. */
 export function isNoSpace(error: unknown): boolean {
   return error instanceof DiskError && error.code === "NoSpace" && error.op !== "sync";
 }

@@ -181,7 +181,7 @@ export class FrameAllocator {
     header.generation = extent.generation;
     header.count = body.count;
     header.entryCount = body.entryCount;
-    header.lag = laidOut.position - log.extentsSyncedPosition;
+    header.unsyncedPositions = laidOut.position - log.extentsSyncedPosition;
     header.firstPosition = laidOut.position;
     header.firstOffset = laidOut.offset;
     sealFrame(body.chunk, body.start, { header, key });

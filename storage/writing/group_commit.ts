@@ -44,7 +44,7 @@ export class GroupCommit {
   frameBytes = 0;
   /** Bytes of records written to the journal since the store was opened. */
   journalBytes = 0;
-  /** Bytes moved to extents during the last cycle, and whether the move ran out of space. */
+  /** Bytes of journaled records moved to extents during the last cycle, and whether the move ran out of space. */
   movedBytes = 0;
   wasOutOfSpace = false;
   /** The records that are in the journal but not yet in their logs' extents. */
@@ -58,13 +58,13 @@ export class GroupCommit {
   readonly #checkpoints: CheckpointManager;
   /** The journal's own log. */
   readonly #journal: LogState;
-  /** The logs with `isUnsynced`. An array, because a regrown set would leave megabytes of garbage per checkpoint. */
+  /** The logs with `isUnsynced`. Not a `Set`, which would allocate megabytes to grow again after each checkpoint. */
   #unsynced: LogState[] = [];
   readonly #journalDirty: DataFile[] = [];
   /** The files that the in-flight cycle syncs, and the start time of its commit. */
   readonly #syncing: DataFile[] = [];
   #startMs = 0;
-  /** Approximate bytes of busy logs to move during the next cycle. */
+  /** Approximate bytes of journaled records to move to the extents of busy logs during the next cycle. */
   #busyMoveBytes = 0;
   /** Whether any data of the in-flight cycle may have reached the disk. */
   #hasWritten = false;
@@ -75,7 +75,7 @@ export class GroupCommit {
   /** Acknowledges the remainder of the previous cycle while the next one is in flight. */
   #acknowledging: Promise<void> | null = null;
   #isRunning = false;
-  #needsRestart = false;
+  #needsNewEpoch = false;
   /** The timer and deadline of the next sync for logs with a durability of `<n>ms`. */
   #syncTimer: Timer | null = null;
   #syncAtMs = 0;
@@ -88,7 +88,7 @@ export class GroupCommit {
   #idleWaiters: (() => void)[] = [];
   #cycleWaiters: (() => void)[] = [];
   /** See {@link runBetweenCycles}. `run` never rejects. */
-  #between: { run: () => Promise<void>; reject: (error: Error) => void } | null = null;
+  #betweenCyclesTask: { run: () => Promise<void>; reject: (error: Error) => void } | null = null;
   /** The {@link syncWritten} call in progress. Never rejects. */
   #syncingWritten: Promise<void> | null = null;
 
@@ -139,8 +139,8 @@ export class GroupCommit {
   }
 
   /** Makes the next cycle start a new journal epoch before it writes. */
-  restartLater(): void {
-    this.#needsRestart = true;
+  requestNewEpoch(): void {
+    this.#needsNewEpoch = true;
   }
 
   /** Starts the commit loop unless it is already running. */
@@ -181,23 +181,26 @@ export class GroupCommit {
    * Runs `work` at the end of a cycle, when no frame is allocated or in flight. The next cycle waits for it. Only one
    * call may be pending at a time.
    *
-   * @throws {DiskFullError} if no journal epoch could start. ⛔ Until then, recovery may need the disk unmodified.
+   * @throws {DiskFullError} if a new journal epoch is needed but cannot start. ⛔ `work` must not run before that epoch
+   * starts, because recovery may still need the old data on disk.
    */
   runBetweenCycles<T>(work: () => T | Promise<T>): Promise<T> {
     if (this.failure !== null) return Promise.reject(this.failure);
-    assert(this.#between === null, "at most one task waits for the end of a cycle");
+    assert(this.#betweenCyclesTask === null, "at most one task waits for the end of a cycle");
     return new Promise((resolve, reject) => {
-      this.#between = { run: () => Promise.try(work).then(resolve, reject), reject };
+      this.#betweenCyclesTask = { run: () => Promise.try(work).then(resolve, reject), reject };
       this.#filling.done().catch(() => {}); // Forces a cycle even on an idle store.
       this.schedule();
     });
   }
 
   async #runBetween(cycle: Cycle): Promise<void> {
-    const { reject, run } = this.#between!;
-    this.#between = null;
-    if (cycle.isDurable && !this.#needsRestart) await run();
-    else reject(new DiskFullError("The disk has no space for the journal. Free disk space."));
+    const { reject, run } = this.#betweenCyclesTask!;
+    this.#betweenCyclesTask = null;
+    if (cycle.isDurable && !this.#needsNewEpoch) await run();
+    else {reject(
+        new DiskFullError("Failed to write the journal: the disk is full. Free disk space."),
+      );}
   }
 
   /** Resolves when the pending bytes are within the limit. Callers resume in call order. */
@@ -300,8 +303,8 @@ export class GroupCommit {
     }
     this.#filling.close();
     this.#filling.clear();
-    this.#between?.reject(this.failure);
-    this.#between = null;
+    this.#betweenCyclesTask?.reject(this.failure);
+    this.#betweenCyclesTask = null;
     this.#wake(this.#drainWaiters);
     this.#onFailed(this.failure);
   }
@@ -340,7 +343,7 @@ export class GroupCommit {
     try {
       this.#hasWritten = false;
       this.#layout.begin();
-      if (this.#needsRestart) await this.#restart(cycle);
+      if (this.#needsNewEpoch) await this.#startNewEpoch(cycle);
       const laidOut = this.#layout.layOut(cycle);
       if (laidOut !== undefined) await laidOut;
       const committed = this.#commit(cycle);
@@ -356,18 +359,18 @@ export class GroupCommit {
     const acknowledged = this.#acknowledge(cycle);
     if (acknowledged !== undefined) await acknowledged;
     if (this.#mover.isMoving) await this.#finishMoving();
-    if (this.#between !== null) await this.#runBetween(cycle);
+    if (this.#betweenCyclesTask !== null) await this.#runBetween(cycle);
     if (this.failure === null) this.#checkpoints.afterCycle(cycle);
     this.#inFlight = null;
     if (cycle.isAcknowledged) this.#recycle(cycle);
     this.#wake(this.#cycleWaiters);
   }
 
-  #watchStall(seen: number | null): void {
+  #watchStall(previousCycleCount: number | null): void {
     this.#stallTimer = this.#store.clock.after(STALL_CHECK_MS, () => {
       this.#stallTimer = null;
       if (this.#inFlight === null) return;
-      if (this.#cycles === seen) this.onStalled?.(this.inFlightDone());
+      if (this.#cycles === previousCycleCount) this.onStalled?.(this.inFlightDone());
       else this.#watchStall(this.#cycles);
     });
   }
@@ -391,10 +394,10 @@ export class GroupCommit {
     // Preserve order by acknowledging the previous cycle's appends first.
     if (this.#acknowledging !== null) await this.#acknowledging;
     if (cycle.isAcknowledged) return;
-    let isFull = this.#isFull;
+    let isFull = this.#isNextCycleFull;
     while (!isFull && cycle.resolveSome(ACKNOWLEDGEMENTS_PER_TURN)) {
       for (let turn = 0; turn < MICROTASK_TURNS; turn++) await undefined;
-      isFull = this.#isFull;
+      isFull = this.#isNextCycleFull;
     }
     if (!cycle.isAcknowledged) {
       this.#acknowledging = this.#acknowledgeRest(cycle);
@@ -415,7 +418,7 @@ export class GroupCommit {
   }
 
   /** Whether the next cycle is large enough to keep the disk busy. */
-  get #isFull(): boolean {
+  get #isNextCycleFull(): boolean {
     const { pendingBytes, isAnySynced, dirty } = this.#filling;
     const { cycleBytesMin, syncedCycleBytesMin, cycleLogsMin } = this.#store.limits;
     if (dirty.length >= cycleLogsMin) return true;
@@ -449,7 +452,7 @@ export class GroupCommit {
     } catch (error) {
       if (!isNoSpace(error)) return this.fail(error);
       this.#filling.dropNewExtents();
-      this.#needsRestart = true;
+      this.#needsNewEpoch = true;
     }
   }
 
@@ -486,7 +489,7 @@ export class GroupCommit {
     }
     for (const file of this.#layout.list.touched) file.recordWrite();
     for (const file of this.#syncing) file.isDirty = false;
-    this.#promote(cycle);
+    this.#applyCommit(cycle);
     cycle.isDurable = true;
     cycle.staging.clear();
   }
@@ -501,11 +504,12 @@ export class GroupCommit {
       }
       return;
     }
-    let isAnyEach = false;
+    let anyLogSyncsEveryWrite = false;
     for (const { log } of this.#layout.placements) {
       if (log.durability !== "each") continue;
-      isAnyEach = true;
-      // ⛔ Also sync records that were moved without a sync. If they were lost, recovery would truncate this cycle too.
+      anyLogSyncsEveryWrite = true;
+      // ⛔ Also sync the earlier extents, which may have unsynced records. If those records were lost, recovery would
+      // truncate the log before the frames of this cycle.
       for (let index = log.extents.length - 1; index >= 0; index--) {
         const extent = log.extents[index]!;
         // Earlier extents may be in a missing file.
@@ -514,13 +518,13 @@ export class GroupCommit {
       }
     }
     const { data } = this.#layout;
-    for (let index = 0; index < data.length && !isAnyEach; index++) {
-      isAnyEach = data.at(index)!.log.durability === "each";
+    for (let index = 0; index < data.length && !anyLogSyncsEveryWrite; index++) {
+      anyLogSyncsEveryWrite = data.at(index)!.log.durability === "each";
     }
-    if (isAnyEach) { for (const file of this.#journalDirty) addOnce(files, file); }
+    if (anyLogSyncsEveryWrite) { for (const file of this.#journalDirty) addOnce(files, file); }
   }
 
-  #promote(cycle: Cycle): void {
+  #applyCommit(cycle: Cycle): void {
     const { placements, journaled, data, list, journalMoved } = this.#layout;
     this.frameBytes += list.lengthBytes;
     let isAnySynced = cycle.mustSync;
@@ -578,18 +582,18 @@ export class GroupCommit {
   async #handleFailure(cycle: Cycle, error: unknown): Promise<void> {
     if (!isNoSpace(error)) return this.fail(error);
     const { journaled } = this.#layout;
-    const given = this.#layout.undo(cycle, { hasWritten: this.#hasWritten });
+    const unwrittenCatalogRecords = this.#layout.undo(cycle, { hasWritten: this.#hasWritten });
     this.journaled.release(journaled);
     emptyList(journaled);
-    if (given !== null && !this.#needsRestart) {
+    if (unwrittenCatalogRecords !== null && !this.#needsNewEpoch) {
       // Nothing reached the disk, so the next cycle can write the catalog records.
-      this.#filling.recordFirst(given);
+      this.#filling.prependRecords(unwrittenCatalogRecords);
       this.#filling.hasNewExtents ||= cycle.hasNewExtents;
       // The requested sync must still be performed.
       if (cycle.mustSync) await this.syncDirtyFiles();
     } else {
-      this.#needsRestart = true;
-      await this.#restart(cycle).catch((failure) => {
+      this.#needsNewEpoch = true;
+      await this.#startNewEpoch(cycle).catch((failure) => {
         if (!isNoSpace(failure)) return this.fail(failure);
         for (const range of cycle.releases.splice(0)) this.#filling.releases.push(range);
       });
@@ -606,11 +610,11 @@ export class GroupCommit {
    * Starts a new journal epoch. After a write runs out of space, rejected frames may be on disk with valid checksums.
    * The new epoch invalidates them.
    */
-  async #restart(cycle: Cycle): Promise<void> {
+  async #startNewEpoch(cycle: Cycle): Promise<void> {
     // ⛔ The new checkpoints contain these extents. Replaying their records would add them again, with the wrong epoch.
     for (const each of [cycle, this.#filling]) each.dropNewExtents();
     await this.#checkpoints.restart(cycle);
-    this.#needsRestart = false;
+    this.#needsNewEpoch = false;
   }
 
   #rejectFilling(log: LogState, error: Error): void {

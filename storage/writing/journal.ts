@@ -122,7 +122,7 @@ export class Journal {
    * Returns the space to reserve for the journal's next extent. Returns 0 if the current extent can hold the records of
    * `extents` new extents, plus {@link RECORDS_RESERVE_BYTES}.
    */
-  bytesToHoldFor(extents: number): number {
+  bytesToReserveFor(extents: number): number {
     const { tail } = this.log;
     // A link is an extent record in its own frame, so its size is an upper bound per record.
     const bytes = (extents + 1) * LINK_BYTES + RECORDS_RESERVE_BYTES;
@@ -133,7 +133,8 @@ export class Journal {
   /**
    * Lays out a cycle's catalog records and then its data. Returns the in-memory frame numbers (journaled_records.ts).
    *
-   * @param options `hasAppends` includes appends to log extents. ⛔ Their catalog records must not use the reserve.
+   * @param options `hasAppends` includes appends to log extents. ⛔ The catalog records of appends must not use the
+   * {@link RECORDS_RESERVE_BYTES} at the end of the extent.
    * @throws {ExtentSpaceNeeded} Nothing is changed in that case.
    */
   layOut(

@@ -103,7 +103,7 @@ export class LogState {
     this.cold = image.cold ?? null;
     this.isSealed = this.isUnloaded = this.cold !== null;
     this.start = fixedPoint(image.start);
-    const { offset, payload, position } = image.known;
+    const { offset, payload, position } = image.knownEnd;
     this.extentsWritten = { position, offset, payload };
     this.endPosition = this.writtenPosition = this.durablePosition = position;
     this.endOffset = this.writtenOffset = this.durableOffset = offset;
@@ -263,7 +263,7 @@ export class LogState {
       durability: this.ownDurability,
       isUncertain: this.isUncertain,
       start: this.start,
-      known: next.position < extentsWritten.position ? next : extentsWritten,
+      knownEnd: next.position < extentsWritten.position ? next : extentsWritten,
       damage: this.damaged as CorruptRangeImage[],
       extents: count < extents.length ? extents.slice(0, count) : extents,
     };

@@ -1,6 +1,6 @@
 /**
- * Moves journaled records to their logs' extents, in one slice per commit cycle. The move overlaps with the cycle,
- * because the CPU is idle during the journal sync, and the disk is idle while appends are acknowledged.
+ * Moves journaled records to their logs' extents, a limited amount (a *slice*) per commit cycle. The move overlaps with
+ * the cycle, because the CPU is idle during the journal sync, and the disk is idle while appends are acknowledged.
  *
  * The records stay in the journal and in memory until their frames are written. The next cycle writes the catalog
  * records of new extents. If a crash loses those, the extents count as free, and the journal still has all the data.
@@ -79,7 +79,7 @@ export class RecordMover {
     // ⛔ Reserve journal space for the records of the new extents. On a full disk, they would otherwise block the
     // deletion records behind them, which are the only way to free space.
     const logsMax = logs.size;
-    const length = this.#journal.bytesToHoldFor(logsMax);
+    const length = this.#journal.bytesToReserveFor(logsMax);
     let held: ByteRange | null = null;
     try {
       if (length > 0) held = await this.#store.files.takeOrGrow(length);

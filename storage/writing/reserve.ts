@@ -7,8 +7,9 @@
  * Startup writes a third checkpoint file, and Raft may write a snapshot before it accepts a deletion. Both grow with
  * the cluster. ⛔ The file therefore grows with the checkpoint and the critical logs, before the disk is full.
  *
- * Part of the file is for urgent logs, which need temporary priority. When they run out of space, the file shrinks once
- * by that part. The remainder is always retained for critical logs.
+ * *Critical* logs, such as the Raft log, may use all of the reserved space. Part of the file is for *urgent* logs,
+ * which have temporary priority, for example during a segment recovery. When an urgent log runs out of space, the file
+ * shrinks once by that part. The remainder is always retained for critical logs.
  *
  * While the file is missing or undersized, appends to all other logs are rejected, unless the data files have the same
  * amount of free space. This also applies if only the urgent part is missing, because a later segment recovery might
@@ -44,7 +45,7 @@ export interface ReserveOptions {
 }
 
 /** The part of the reserved space that an append may use: all of it, or only the urgent part. */
-type ReserveShare = "critical" | "urgent";
+type ReserveAccess = "critical" | "urgent";
 
 /** Owns the reserve file. The store consults it before appends, and reports disk-full errors to it. */
 export class Reserve {
@@ -57,7 +58,7 @@ export class Reserve {
   /** The critical logs. The size of Raft's log (the last snapshot plus later changes) bounds the next snapshot. */
   readonly criticalLogs: Set<{ readonly payloadBytes: number }> = new Set();
   /** Whether the file is below its target size for lack of disk space. */
-  #isShort = false;
+  #isUndersized = false;
   /** The error message if the file could not be created for a reason other than lack of space. */
   #reason: string | null = null;
   #isFullLogged = false;
@@ -89,7 +90,7 @@ export class Reserve {
     this.#checkpointBytes = lengthBytes;
     if (this.#heldBytes === 0 || this.#targetBytes() <= this.#heldBytes) return undefined;
     // The backoff applies only after a failure.
-    if (!this.#isShort && this.#reason === null) this.#nextTryMs = -Infinity;
+    if (!this.#isUndersized && this.#reason === null) this.#nextTryMs = -Infinity;
     this.#maybeHold();
     return this.#work ?? undefined;
   }
@@ -99,7 +100,7 @@ export class Reserve {
    *
    * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */
-  async mustBeHeld(): Promise<void> {
+  async requireReservedSpace(): Promise<void> {
     if (this.#isHeld) return;
     this.#maybeHold();
     await this.#work;
@@ -108,7 +109,7 @@ export class Reserve {
   }
 
   get #isHeld(): boolean {
-    return this.#options === null || (this.#heldBytes > 0 && !this.#isShort);
+    return this.#options === null || (this.#heldBytes > 0 && !this.#isUndersized);
   }
 
   /** Updates the size of the records that are only in the journal, and grows the file if necessary. */
@@ -144,7 +145,7 @@ export class Reserve {
     if (this.#options === null || this.#isHeld) return null;
     // Allow control records, which are small and which consumers depend on: a read advances the shared cursor, and
     // `read_committed` consumers wait for transaction markers.
-    if (!hasMessages(batch) || this.shareOf(logName, false) !== null) return null;
+    if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     const { bytes, urgent } = this.#options;
     // Ignore small gaps. A large store always has many, but large appends cannot use them and would use the reserve.
     const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startBytes();
@@ -162,7 +163,7 @@ export class Reserve {
   }
 
   /** Awaits `work`. On a disk-full error, releases the given part of the reserve so that a retry can succeed. */
-  async watch<T>(share: ReserveShare, work: Promise<T>): Promise<T> {
+  async watch<T>(share: ReserveAccess, work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
@@ -180,7 +181,7 @@ export class Reserve {
   }
 
   /** Returns the part of the reserve that an append may use, or `null` if it may use none. */
-  shareOf(logName: string, isControl: boolean): ReserveShare | null {
+  accessFor(logName: string, isControl: boolean): ReserveAccess | null {
     if (this.#options?.mayUseReserve(logName, isControl)) return "critical";
     return this.#options?.urgent?.logs.has(logName) ? "urgent" : null;
   }
@@ -226,14 +227,14 @@ export class Reserve {
         }
         throw error;
       });
-      this.#isShort = false;
+      this.#isUndersized = false;
       this.#reason = null;
       if (this.#isFullLogged) this.#world.logger.log("info", "disk space is available again");
       this.#isFullLogged = false;
     } catch (error) {
       if (this.#heldBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
       if (isNoSpace(error)) {
-        this.#isShort = true;
+        this.#isUndersized = true;
         this.#reason = null;
         return;
       }
@@ -248,7 +249,7 @@ export class Reserve {
     await this.#work;
     const criticalBytes = this.#criticalBytes();
     if (this.#heldBytes <= criticalBytes) return;
-    this.#isShort = true;
+    this.#isUndersized = true;
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
     await this.#resize(criticalBytes).catch((error) =>
       this.#world.logger.log("warn", "failed to shrink the reserve file", {

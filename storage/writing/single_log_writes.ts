@@ -16,11 +16,14 @@ import { alignBlock } from "./staging.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
 /** Hysteresis: a log returns to the journal below this fraction of the threshold. Each switch costs an extra write. */
-const STAY_SHARE = 1 / 2;
-/** Cap on the counted bytes, as a multiple of the threshold. Five cycles with other logs then end the fast path. */
+const EXIT_FRACTION = 1 / 2;
+/**
+ * Cap on the counted bytes, as a multiple of the threshold. With this cap, the fast path ends after at most five cycles
+ * that include other logs.
+ */
 const COUNTED_MAX = 16;
 /** Zero-fill size relative to the journal's. It is smaller, because a log always writes to new space. */
-const ZEROES_SHARE = 1 / 8;
+const ZERO_FILL_FRACTION = 1 / 8;
 
 /** Detects single-log workloads, and block-aligns their writes. Owned by the cycle layout. */
 export class SingleLogWrites {
@@ -42,7 +45,7 @@ export class SingleLogWrites {
   /** Returns whether a cycle uses the fast path. Call it once per cycle, with `null` if the cycle has several logs. */
   accepts(log: LogState | null, bytes: number): boolean {
     const { singleLogBytesMin } = this.#limits;
-    const stayBytes = STAY_SHARE * singleLogBytesMin;
+    const stayBytes = EXIT_FRACTION * singleLogBytesMin;
     if (log !== this.#log) {
       this.#singleLogBytes /= 2;
       if (this.#singleLogBytes >= stayBytes) return false;
@@ -80,7 +83,7 @@ export class SingleLogWrites {
     }
     // ⛔ With several writes, the buffer after the last write may contain the frames of another write.
     if (writes.length === 1 && log.durability === "each") {
-      zeroAhead(extent, write, ZEROES_SHARE * this.#limits.zeroAheadBytes);
+      zeroAhead(extent, write, ZERO_FILL_FRACTION * this.#limits.zeroAheadBytes);
     }
     const framesEnd = bufferOffset + extent.laidOutBytes - startBytes;
     const blockAt = framesEnd - extent.laidOutBytes % DIRECT_BLOCK_BYTES;
@@ -91,7 +94,10 @@ export class SingleLogWrites {
     this.#changes = log.changes;
   }
 
-  /** ⛔ Invalidates the cached block. Call it after an aborted write, because other frames may later end there. */
+  /**
+   * ⛔ Invalidates the cached block. Call it after an aborted write, because a later write with different frames may
+   * end at the same offset.
+   */
   invalidate(): void {
     this.#extent = null;
   }

@@ -15,7 +15,7 @@ import { alignBlock } from "./staging.ts";
 /** Zero-fill size as a multiple of the write's size. Larger fills are less frequent, but delay the next commit more. */
 const ZEROES_PER_BYTE = 16;
 /** Maximum size of a write that triggers zero-filling, as a fraction of the maximum fill size. */
-const SMALL_SHARE = 1 / 4;
+const SMALL_WRITE_FRACTION = 1 / 4;
 
 /**
  * Extends the extent's last write by up to `bytesMax` zeroes if it reaches never-written space. A single larger write
@@ -24,7 +24,7 @@ const SMALL_SHARE = 1 / 4;
 export function zeroAhead(extent: Extent, write: DiskWrite, bytesMax: number): void {
   const { buffer, bufferOffset, fileOffset, length } = write;
   const endBytes = fileOffset + length - extent.start;
-  if (endBytes <= extent.zeroedBytes || length > SMALL_SHARE * bytesMax) return;
+  if (endBytes <= extent.zeroedBytes || length > SMALL_WRITE_FRACTION * bytesMax) return;
   assert(
     write.file === extent.file.disk && endBytes <= extent.range.length,
     "the write ends within the extent",

@@ -5,12 +5,12 @@ import { crc32cByTables } from "../../storage/common/mod.ts";
 import {
   CATALOG_LOG_ID,
   CHECKPOINT_NAMES,
-  checksumHolds,
   decodeCheckpoint,
   decodeFrameHeader,
   FRAME_ALIGN_BYTES,
   FRAME_HEADER_BYTES,
   FrameHeader,
+  isChecksumValid,
   type StoreImage,
 } from "../../storage/layout/mod.ts";
 import {
@@ -181,7 +181,7 @@ async function corruptJournal(dataDir: string): Promise<void> {
     decodeFrameHeader(view, at, header);
     const { bodyBytes, logId } = header;
     const isFrame = logId === CATALOG_LOG_ID && header.journalEpoch === journalEpoch &&
-      header.generation === generation && checksumHolds({ bytes, view }, at, { bodyBytes, key });
+      header.generation === generation && isChecksumValid({ bytes, view }, at, { bodyBytes, key });
     if (isFrame) frames++;
   }
   assert(frames > FRAMES_BEHIND_MIN, `${frames} frames`);

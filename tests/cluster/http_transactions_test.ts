@@ -155,7 +155,7 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
         [{}, 400, /requires messages, a group, or both/],
         [{ messages: [{ topic: "nowhere", value: "x" }] }, 404, /unknown topic nowhere/],
         [{ group: moving("billing", 2, 4) }, 410, /4 is beyond the high watermark 3/],
-        [{ group: { name: "billing", offsets: [twice, twice] } }, 400, /twice/],
+        [{ group: { name: "billing", offsets: [twice, twice] } }, 400, /duplicate partition/],
       ];
       for (const [body, status, detail] of bad) {
         const answer = await post(one, body);

@@ -117,7 +117,7 @@ Deno.test("Once users exist, RPCs from non-members are rejected, members keep wo
     // The member that was down has no users in its metadata yet. It must serve no non-member while it is alone.
     for (const node of running.nodes) await node.kill();
     third!.start();
-    const isServing = /no contact with the quorum.*only authenticated ones/;
+    const isServing = /no contact with the quorum.*only authenticated clients/;
     await until("it serves", () => running.logOf(3).some((line) => isServing.test(line)));
     await assert.rejects(
       WalrusClient.connect(third!.clientAddress, LONG_TIMEOUT).then((client) =>

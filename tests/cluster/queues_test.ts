@@ -121,7 +121,7 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
     const letters = await Array.fromAsync(queue.deadLetters());
     assert.deepEqual(letters.map(({ preview }) => preview), ["a", "b"]);
     await queue.redriveMessages(letters[1]!);
-    assert.deepEqual(await queue.redriveAll(), { sent: 1, deleted: 0, left: 0 });
+    assert.deepEqual(await queue.redriveAll(), { redriven: 1, deleted: 0, remaining: 0 });
     assert.equal(await queue.purge(), 3);
     for (const [position, to] of [["earliest", 0], [new Date(0), 0], [2, 2]] as const) {
       assert.deepEqual(await queue.seek(position, { dryRun: true }), [{

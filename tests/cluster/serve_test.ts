@@ -58,7 +58,7 @@ Deno.test("walrus serve with invalid flags prints one line and exits with code 2
       [["--node-id", "zero"], /--node-id.*zero/],
       [["--node-id", "1", "--bogus"], /--bogus/],
       [["--node-id", "1", "--raft-port", "70000"], /--raft-port.*70000/],
-      [["--node-id", "1", "--fsync", "often"], /--fsync.*often/],
+      [["--node-id", "1", "--fsync", "often"], /"often" for --fsync/],
       [["--node-id", "1", "--join", "nowhere"], /--join.*nowhere/],
     ];
     for (const [args, text] of wrong) assertErrorExit(await serve([...args, ...dataDir]), 2, text);

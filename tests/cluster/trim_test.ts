@@ -78,7 +78,9 @@ Deno.test("A topic can be deleted under load, and a recreated topic starts empty
     await until("its writers are refused", isRefused);
     await load.stop();
     const unexpected = load.errors.filter((error) =>
-      !/^ERR (unknown topic gone|outcome unknown: the leader abandoned gone\/\d+ )/.test(error)
+      !/^ERR (unknown topic gone|outcome unknown: the leader abandoned segment \d+ of gone )/.test(
+        error,
+      )
     );
     assert.deepEqual([...new Set(unexpected)], []);
     assert.match(await requestOnce(port, "GET gone"), /^ERR unknown topic gone/);

@@ -147,9 +147,12 @@ Deno.test("Users and ACLs apply on all nodes, including open connections", async
 
     await step("Unauthenticated clients are rejected, even on open connections", async () => {
       for (const port of clientPorts) {
-        await until("it is refused", async () => /password required/.test(await tryAt(port, {})));
+        await until(
+          "it is refused",
+          async () => /authentication required/.test(await tryAt(port, {})),
+        );
       }
-      await assert.rejects(anybody.fetch("logs", 0), /password required/);
+      await assert.rejects(anybody.fetch("logs", 0), /authentication required/);
     });
 
     await using client = await WalrusClient.connect(`127.0.0.1:${third}`, {
@@ -197,7 +200,9 @@ Deno.test("Users and ACLs apply on all nodes, including open connections", async
       for (const node of nodes) node.signal("SIGKILL");
       await Promise.all(nodes.map((node) => node.exit));
       await restart();
-      for (const port of clientPorts) assert.match(await tryAt(port, {}), /password required/);
+      for (const port of clientPorts) {
+        assert.match(await tryAt(port, {}), /authentication required/);
+      }
       const login = { user: "alice", password: "another" };
       assert.equal(await tryAt(first, login, (client) => client.put("logs", "again")), "done");
     });

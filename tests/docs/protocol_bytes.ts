@@ -1,5 +1,5 @@
 /**
- * Parses the byte examples in PROTOCOL.md: requests and responses in hexadecimal.
+ * Parses the byte examples in docs/reference/text-protocol.md: requests and responses in hexadecimal.
  *
  * @module
  */

@@ -4,9 +4,10 @@ import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS } from "../cluster/mod.ts";
 import { type ByteExample, byteExamplesOf, isAnswer } from "./protocol_bytes.ts";
-import { blocksOf } from "./doc_blocks.ts";
 
-const PROTOCOL = await Deno.readTextFile(new URL("../../spec/PROTOCOL.md", import.meta.url));
+const PROTOCOL = await Deno.readTextFile(
+  new URL("../../docs/reference/text-protocol.md", import.meta.url),
+);
 
 async function ask(address: string, request: Uint8Array): Promise<Uint8Array> {
   const [hostname, port] = address.split(":") as [string, string];
@@ -54,7 +55,7 @@ async function withNode(
   }
 }
 
-Deno.test("A node answers every byte example in PROTOCOL.md as shown", async () => {
+Deno.test("A node responds to every byte example in text-protocol.md as shown", async () => {
   const all = byteExamplesOf(PROTOCOL);
   assert.ok(all.length > 10, `${all.length} examples were found`);
   const isLogin = ({ request }: ByteExample) => latin1(request).startsWith("AUTH ", 4);
@@ -74,7 +75,7 @@ function latin1(bytes: Uint8Array): string {
   return new TextDecoder("latin1").decode(bytes);
 }
 
-Deno.test("PROTOCOL.md has a byte example of every request", () => {
+Deno.test("text-protocol.md has a byte example of every request", () => {
   const named = [...PROTOCOL.matchAll(/^\| `([A-Z-]+)[ `]/gm)].map((match) => match[1]!);
   const shown = byteExamplesOf(PROTOCOL).map(({ request }) => latin1(request.subarray(4)));
   assert.ok(named.length >= 6, named.join());
@@ -90,5 +91,4 @@ Deno.test("byteExamplesOf() accepts only complete frames in pairs", () => {
   for (const text of ["02 00 00 00 68   h\n", "01 00 00 00 68 69\n", "01 00 00 00 68\n"]) {
     assert.throws(() => byteExamplesOf(text), Error, text);
   }
-  assert.equal(blocksOf(PROTOCOL).filter(({ kind }) => kind === "file").length, 3);
 });

@@ -58,7 +58,7 @@ export const SESSIONS: readonly Session[] = [
     ],
   },
   // Reference
-  { pages: ["docs/reference/text-protocol.md"] },
+  { pages: ["docs/reference/text-protocol-clients.md"] },
   // Internals
   { pages: ["docs/internals/extending.md"] },
   { pages: ["docs/internals/simulation.md"] },

@@ -149,7 +149,8 @@ function checkCitations(files: readonly SourceFile[]): Violation[] {
     if (!/\.(tsx?|md)$/.test(path) || path.startsWith("tests/lint_rules")) continue;
     const prose = path.endsWith(".md") ? [text] : text.match(COMMENTS) ?? [];
     for (const cited of prose.flatMap((part) => part.match(CITED_FILE) ?? [])) {
-      if (known.has(cited)) continue;
+      // A code block with the info string `file: NAME` creates that file.
+      if (known.has(cited) || text.includes(` file: ${cited}\n`)) continue;
       const line = text.slice(0, text.indexOf(cited)).split("\n").length;
       const message = `The cited file ${cited} doesn't exist.`;
       found.push({ rule: "cited-file-exists", path, line, message });

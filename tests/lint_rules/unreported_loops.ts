@@ -26,7 +26,7 @@ const AT_START = "it runs during startup, and logs why it is waiting";
 
 /** Loops that are not background jobs, as `file method`, each with the reason. */
 export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
-  "server/broker/topic_admin.ts #proposeInShare": CALLER_WAITS,
+  "server/broker/topic_admin.ts #proposeWithinLimits": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
   "server/features/backup/backup.ts deferDeletes": CANNOT_FAIL,
   "server/features/backup/backup.ts start":

@@ -202,8 +202,13 @@ export class AgedSteps {
     await this.#mustRead(machine);
     await this.#insist(machine, async (broker) => {
       const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
-      const asked = statuses.find(({ id }) => id === machine.nodeId)!;
-      const view = { asked, statuses, nodes: await broker.nodes(), partitions: overview.troubled };
+      const queriedNode = statuses.find(({ id }) => id === machine.nodeId)!;
+      const view = {
+        queriedNode,
+        statuses,
+        nodes: await broker.nodes(),
+        partitions: overview.unhealthy,
+      };
       const problems = problemsOf({ ...overview, ...view });
       assert.deepEqual(problems.filter(({ severity }) => severity !== "note").map(problemLine), []);
     });

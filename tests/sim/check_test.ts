@@ -33,8 +33,8 @@ async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
     check: () =>
       call(async (broker) => {
         const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
-        const view = { asked: statuses[0]!, statuses, nodes: await broker.nodes() };
-        return problemsOf({ ...overview, ...view, partitions: overview.troubled })
+        const view = { queriedNode: statuses[0]!, statuses, nodes: await broker.nodes() };
+        return problemsOf({ ...overview, ...view, partitions: overview.unhealthy })
           .map((problem) => `${problem.severity} ${problemLine(problem)}`).join("\n");
       }),
   };

@@ -58,7 +58,7 @@ Deno.test("Messages without a key are retained when compaction is enabled, and c
   await write("b=1");
   await clock.runFor(3000);
   assert.equal(await read(), "=x =y a=2 b=1");
-  assert.match(await problems(), /^t: 2 messages predate compaction, have no key/);
+  assert.match(await problems(), /^t: 2 messages without a key were written before compaction/);
   for (const value of ["x", "y", "2", "1"]) assert.equal(await ask("GET t"), `OK ${value}`);
   finish();
 });

@@ -39,9 +39,15 @@ Deno.test("Replicas and voters move off a shared host when another host joins, a
   const { administer, finish, machines, open, shape, until } = cluster;
   const look = () =>
     administer(async (broker) => {
-      const [asked, nodes] = [await broker.status(), await broker.nodes()];
+      const [queriedNode, nodes] = [await broker.status(), await broker.nodes()];
       const overview = await broker.overview();
-      const view = { ...overview, asked, nodes, statuses: [], partitions: overview.troubled };
+      const view = {
+        ...overview,
+        queriedNode,
+        nodes,
+        statuses: [],
+        partitions: overview.unhealthy,
+      };
       const misplaced = (domain: string) =>
         metricValue(broker, "walrus_misplaced_segments", { domain });
       return {

@@ -173,7 +173,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "claim the backup concurrently",
     {
       file: CLAIMS,
-      from: "claim));\n    await this.mustOwnFolder();",
+      from: "claim));\n    await this.requireFolderOwnership();",
       to: "claim));",
     },
   ),
@@ -210,8 +210,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a conflict offloads nothing",
     {
       file: "server/features/backup/tiers.ts",
-      from: "if (metadata.state.backup.conflict !== null) throw new ReportedError(",
-      to: "if (false) throw new ReportedError(",
+      from: "if (metadata.state.backup.conflict !== null) {",
+      to: "if (false) {",
     },
   ),
   compactionIgnoresClaims: restorableBug(
@@ -219,7 +219,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "compaction of a clone",
     {
       file: "server/features/backup/new_log_upload.ts",
-      from: "  await new Claims(context).mustOwnFolder();",
+      from: "  await new Claims(context).requireFolderOwnership();",
       to: "",
     },
   ),

@@ -224,7 +224,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a failed log store writes no checkpoint",
     edits: [{
       file: "storage/writing/checkpoint_writer.ts",
-      from: "    this.#mustNotHaveFailed();\n",
+      from: "    this.#throwIfFailed();\n",
       to: "",
     }, {
       // A newly opened descriptor doesn't report earlier lost writes.
@@ -410,8 +410,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a fetch returns only committed messages",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "    return this.#tracker.doneOffset;",
-      to: "    return (this as { written?: number }).written ?? this.#tracker.doneOffset;",
+      from: "    return this.#tracker.readableOffset;",
+      to: "    return (this as { written?: number }).written ?? this.#tracker.readableOffset;",
     }, {
       file: "server/replication/leader/segment_writer.ts",
       from: "    this.#tracker.written(append);\n",
@@ -610,7 +610,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "no commit of an old generation is accepted",
     edits: [{
       file: "server/features/groups/classic_group.ts",
-      from: `const member = this.#mustFindIn(request);
+      from: `const member = this.#requireMember(request);
     member.expiresMs = nowMs + member.sessionTimeoutMs;
     if (this.#state === "syncing") throw rebalancing();`,
       to: `const member = this.#members.mustFind(request);

@@ -133,7 +133,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     "does not use a released",
     {
       file: COLD_LOGS,
-      from: "await this.#reserve.mustBeHeld();",
+      from: "await this.#reserve.requireReservedSpace();",
       to: "",
     },
   ),

@@ -199,7 +199,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     filter: "in non-transactional batches",
   }, {
     file: "server/records/filtered_batch.ts",
-    from: "  makePlain(batch);\n",
+    from: "  clearProducerFields(batch);\n",
     to: "",
   }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {

@@ -113,7 +113,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "the timeout applies only after a probe could complete",
     {
       file: DETECTOR,
-      from: 'if (silence.probe?.state === "asked") return PROBE_POLL_MS;',
+      from: 'if (outage.probe?.state === "pending") return PROBE_POLL_MS;',
       to: "",
     },
     { file: DETECTOR, from: "      this.msUntilDown(node);\n", to: "" },

@@ -185,7 +185,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "may be delivered again",
     of: ATTEMPTS_TEST,
     file: STATE,
-    from: " && !history.mayBeDead(offset)",
+    from: " && !history.mayBeDeadLettered(offset)",
     to: "",
   }),
   unreadableIsGap: tested("Q22: unreadable messages are not treated as a gap", {
@@ -267,7 +267,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     of: STORAGE_TEST,
     file: PARTITION,
     from: "this.#lastRecord !== null && log.isLast(this.#lastRecord);",
-    to: "this.#chain.snapshotBytes > 0 && this.mustLead().writer.control.queuesAt !== null;",
+    to: "this.#chain.snapshotBytes > 0 && this.requireLeader().writer.control.queuesAt !== null;",
   }),
   onlyLastChangeIsRead: tested("QS1: the next leader reads the snapshot and all deltas", {
     name: "replays the changes",

@@ -103,7 +103,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a fair share of",
   ], {
     file: COORDINATOR,
-    from: "openShares.mustHaveCapacity(id, partitions);",
+    from: "openShares.requireCapacity(id, partitions);",
     to: "",
   }),
   producersUnshared: bug("L4: producers are limited per user", [

@@ -35,7 +35,7 @@ export const PLANTED_REASSIGNMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
     [CLUSTER_TEST, "rejects unsupported requests"],
     {
       file: "server/broker/reassignments.ts",
-      from: "if (isInternal(topic.name)) mustRaiseOffsetsFactor(topic, target);",
+      from: "if (isInternal(topic.name)) validateOffsetsTopicChange(topic, target);",
       to: "",
     },
   ),

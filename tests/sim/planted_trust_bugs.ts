@@ -110,7 +110,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "invalid names or numbers",
   ], {
     file: "server/features/backup/restore_point.ts",
-    from: "  mustBeValidRestorePoint(restorePoint);",
+    from: "  validateRestorePoint(restorePoint);",
     to: "",
   }),
   snapshotBreaksInvariant: bug("U4: no malformed snapshot stops a node", [

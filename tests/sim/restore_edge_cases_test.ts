@@ -579,7 +579,7 @@ Deno.test("A partial restore point is restored only on request, and no committed
   await wait(15_000);
   loseAll();
   const refusal = await clock.settle(plan()).then(() => "", ({ message }) => message);
-  const [, newest, whole] = /the latest, --at (\S+), or the last complete one, --at (\S+)/.exec(
+  const [, newest, whole] = /anyway, pass --at (\S+)\. For the last complete .* --at (\S+)/.exec(
     refusal,
   )!;
   assert.ok(newest! > whole!);

@@ -200,12 +200,12 @@ class ZoneOutages {
     if (broker === undefined || this.#machines.some(({ node }) => node === null)) {
       throw new Error("a node is starting, or none leads Raft");
     }
-    const [asked, nodes, overview] = [
+    const [queriedNode, nodes, overview] = [
       await broker.status(),
       await broker.nodes(),
       await broker.overview(),
     ];
-    const view = { ...overview, asked, nodes, statuses: [], partitions: overview.troubled };
+    const view = { ...overview, queriedNode, nodes, statuses: [], partitions: overview.unhealthy };
     const problem = problemsOf(view).find(({ severity }) => severity !== "note");
     if (problem !== undefined) throw new Error(problem.text);
   }

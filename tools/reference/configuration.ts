@@ -7,7 +7,7 @@
 import { allSettings } from "../../cli/all_settings.ts";
 import { makeServeCommand } from "../../cli/serve_options.ts";
 import { defaultTextOf, flagOf, LONG_MAX } from "../../server/common/mod.ts";
-import { blocks, code, sentence, table } from "./markdown.ts";
+import { blocks, code, sentence, table, withCode } from "./markdown.ts";
 
 type Setting = ReturnType<typeof allSettings>[number];
 
@@ -34,10 +34,7 @@ export function settingSections(): Record<string, string> {
     "process-settings": describe(({ scope }) => scope === "process"),
     "topic-settings": describe(({ scope }) => scope === "topic"),
     "group-settings": describe(({ scope }) => scope === "group"),
-    "ignored-settings": table(
-      ["Setting", "Scope", "Description"],
-      ignored.map(({ description, name, scope }) => [code(name), scope, sentence(description)]),
-    ),
+    "ignored-settings": ignored.map(({ name, scope }) => `- ${code(name)} (${scope})`).join("\n"),
   };
 }
 
@@ -55,7 +52,7 @@ function settingSection(setting: Setting): string {
   const { description, hasFlag, isReadOnly, name, nodeDefault, scope, type, variable } = setting;
   const facts = {
     "Default": defaultOf(setting),
-    "Valid values": type.validValues
+    "Valid values": withCode(type.validValues)
       .replace(new RegExp(`from (-?\\d+) to (${LONG_MAX}|${Number.MAX_SAFE_INTEGER})`), "≥ $1"),
     "Unit": type.unit,
     "Default for new topics": nodeDefault && `the node setting ${code(nodeDefault)}`,
@@ -66,8 +63,12 @@ function settingSection(setting: Setting): string {
   return blocks(
     `### ${code(scope === "process" ? variable! : name)}`,
     sentence(description),
-    Object.entries(facts).flatMap(([label, text]) => text ? [`- ${label}: ${text}`] : []).join("\n"),
-    scope !== "node" && scope !== "process" && isReadOnly ? "This setting is read-only." : "",
+    Object.entries(facts).flatMap(([label, text]) => text ? [`- ${label}: ${text}`] : []).join(
+      "\n",
+    ),
+    scope !== "node" && scope !== "process" && isReadOnly
+      ? "This setting can be set only at creation."
+      : "",
   );
 }
 

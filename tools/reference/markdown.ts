@@ -4,19 +4,35 @@
  * @module
  */
 
-/** Names of settings, flags and metrics, and other words that Markdown would misread, outside code spans. */
-const IDENTIFIER =
-  /`[^`]*`|(?<![\w-])(--[a-z][a-z-]+|[a-z]+(?:\.[a-z]{2,})+|[A-Za-z]\w*_\w+|\w+\*|<\w+>\w*)/g;
+/** Text that is formatted as inline code. Markdown would misread some of it as emphasis or HTML. */
+const IDENTIFIERS = [
+  /walrus cli [a-z-]+/,
+  /--[a-z][a-z-]+/,
+  /[\w.:]*<[\w ]+>(?:\.<\w+>|\w+)?/, // dlq.<topic>.<queue>
+  /[a-z]+(?:\.[a-z]{2,})+(?:=\w+)?/, // group.protocol=consumer
+  /[A-Za-z]\w*_\w+(?::\w+)?/, // read_committed
+  /\w+\*/,
+];
+/** Matches an existing code span, or captures an identifier. */
+const IDENTIFIER = new RegExp(
+  `\`[^\`]*\`|(?<![\\w-])(${IDENTIFIERS.map(({ source }) => source).join("|")})`,
+  "g",
+);
 
 /** Formats text as inline code. */
 export function code(text: string): string {
   return `\`${text}\``;
 }
 
-/** Formats a plain-text description as a sentence, with its identifiers as inline code. */
+/** Formats the identifiers in plain text as inline code. */
+export function withCode(text: string): string {
+  return text.replace(IDENTIFIER, (match, name?: string) => name ? code(name) : match);
+}
+
+/** Formats a plain-text description as a sentence. */
 export function sentence(text: string): string {
   if (text === "") return "";
-  const marked = text.replace(IDENTIFIER, (match, name?: string) => name ? code(name) : match);
+  const marked = withCode(text);
   return marked[0]!.toUpperCase() + marked.slice(1) + (marked.endsWith(".") ? "" : ".");
 }
 

@@ -13,7 +13,7 @@ import { settingSections } from "./configuration.ts";
 import { errorTable } from "./errors.ts";
 import { httpSections } from "./http_api.ts";
 import { code, sentence, table } from "./markdown.ts";
-import { APIS } from "../../server/protocols/kafka/apis/mod.ts";
+import { APIS } from "../../server/protocols/kafka/frames.ts";
 
 /** The inputs that only a running node or the packaging code can provide. */
 export interface ReferenceInputs {
@@ -63,10 +63,9 @@ function limitTable(limits: readonly LimitReport[]): string {
   const rows = limits.toSorted((a, b) => a.limit < b.limit ? -1 : 1).map((limit) => [
     code(limit.limit),
     limit.max.toLocaleString("en-US"),
-    limit.isClusterWide ? "Cluster" : "Node",
     `${sentence(limit.what)} ${sentence(limit.advice)}`,
   ]);
-  return table(["Limit", "Maximum", "Measured per", "Description"], rows);
+  return table(["Limit", "Maximum", "Description"], rows);
 }
 
 function metricTable(metrics: readonly MetricDescription[]): string {

@@ -7,6 +7,8 @@
  * symbolic links and opens only regular files. Existing files are never modified, so a hard link cannot affect outside
  * files. Hard-linked files are readable, because snapshots made by `cp -al` or `rsync --link-dest` consist of them.
  *
+ * Rule U2 is defined in docs/internals/bucket-layout.md.
+ *
  * @module
  */
 
@@ -52,8 +54,8 @@ export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #root: string;
   /**
-   * The top-level directories that are known to have had an object. ⛔ If one disappears, it is neither treated as
-   * empty nor re-created. Its disk was unmounted, and the next mount would hide anything written now.
+   * The top-level directories that are known to have had an object. ⛔ If such a directory disappears, it is neither
+   * treated as empty nor re-created. Its disk may be unmounted, and the next mount would hide anything written now.
    */
   readonly #tops = new Set<string>();
   #cleanedUpMs = -Infinity;
@@ -313,7 +315,7 @@ export class DirectoryStore implements ObjectStore {
     return names.sort();
   }
 
-  /** An unmount removes all top-level directories. If another known one still exists, this one was really deleted. */
+  /** Stops tracking `top` if it was deleted. An unmount would have removed the other top-level directories too. */
   async #forgetIfDeleted(top: string): Promise<void> {
     const exists = (folder: string) => isDirectory(resolve(this.#root, folder));
     const others = [...this.#tops].filter((other) => other !== top && other !== "");

@@ -35,17 +35,17 @@ export class HandshakeQueue {
   async run(connection: Connection, perform: () => Promise<void>): Promise<boolean> {
     if (this.#isBusy && !await this.#turn(connection)) return false;
     this.#isBusy = true;
-    const shaking = perform();
-    this.#endTurnAfter(shaking);
-    await shaking;
+    const handshake = perform();
+    this.#endTurnAfter(handshake);
+    await handshake;
     return true;
   }
 
-  async #endTurnAfter(shaking: Promise<void>): Promise<void> {
+  async #endTurnAfter(handshake: Promise<void>): Promise<void> {
     const startMs = performance.now();
     const { promise: late, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, TURN_MS_MAX);
-    await Promise.race([shaking, late]).catch(() => {});
+    await Promise.race([handshake, late]).catch(() => {});
     clearTimeout(timer);
     const tookMs = performance.now() - startMs;
     setTimeout(() => this.#next(), Math.min(tookMs, REST_MS_MAX));

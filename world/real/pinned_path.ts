@@ -57,7 +57,7 @@ export class PinnedFolder implements AsyncDisposable {
   async openFolder(entry: string): Promise<PinnedFolder> {
     const path = this.pathOf(entry);
     if (!HAS_DESCRIPTORS) {
-      await mustNotBeLink(path, entry);
+      await rejectSymlink(path, entry);
       return await PinnedFolder.openRoot(path);
     }
     try {
@@ -66,7 +66,7 @@ export class PinnedFolder implements AsyncDisposable {
         await open(path, O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW),
       );
     } catch (error) {
-      if ((error as { code?: string }).code === "ENOTDIR") await mustNotBeLink(path, entry);
+      if ((error as { code?: string }).code === "ENOTDIR") await rejectSymlink(path, entry);
       throw error;
     }
   }
@@ -91,7 +91,7 @@ export class PinnedFolder implements AsyncDisposable {
   }
 }
 
-async function mustNotBeLink(path: string, entry: string): Promise<void> {
+async function rejectSymlink(path: string, entry: string): Promise<void> {
   if (!(await lstat(path)).isSymbolicLink()) return;
   throw new LinkedFolderError(
     `${entry} is a symbolic link, which Walrus does not follow inside a bucket. Remove it, or use a bind mount`,

@@ -115,7 +115,7 @@ export class ProxiedListener implements Listener {
     else this.#add(connection);
   }
 
-  /** ⛔ Always resolves {@link #wake}. Every `accept` races on it, so an unresolved one would leak connections. */
+  /** ⛔ Always resolves `#wake`. Each `accept` races on that promise, which retains every result until it resolves. */
   #add(connection: Connection): void {
     this.#ready.push(connection);
     this.#wakeUp();

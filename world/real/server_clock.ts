@@ -59,7 +59,7 @@ export class ServerClock extends RealClock {
     this.#poll();
   }
 
-  /** While this task is scheduled, the process never waits for I/O, so the entire iteration counts as work. */
+  /** Adds the iteration's duration to the work time. While this task is scheduled, the process is never idle. */
   readonly #endRound = (): void => {
     const nowMs = this.nowMs();
     this.#workedMs += nowMs - this.#roundStartMs!;

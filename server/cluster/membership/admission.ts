@@ -18,8 +18,8 @@ import { type MetadataState, type NodeInfo, removedText } from "../../metadata/m
 import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
 
 /**
- * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The name may resolve to each node in
- * turn, and every node would then create its own cluster.
+ * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The host name in `--join` may resolve to
+ * each node in turn, and every node would then create its own cluster.
  */
 const SELF_TEXT = "the address belongs to this node: to create a cluster, omit --join, or set " +
   "--raft-advertise-host to the same name";
@@ -68,10 +68,10 @@ function admitByIdentity(
   hello: Hello,
   side: "incoming" | "outgoing",
 ): Admission {
-  const refusal = side === "outgoing"
+  const rejection = side === "outgoing"
     ? rejectionOfWelcome(hello)
     : rejectionOfUnknownNode(view, hello);
-  if (refusal !== null) return refusal;
+  if (rejection !== null) return rejection;
   if (hello.nodeId === view.nodeId) {
     return {
       reject: hello.incarnation === view.incarnation
@@ -103,7 +103,7 @@ function admitByIdentity(
     return { reject: removedText(hello.nodeId), code: RejectionCode.removed };
   }
   const tooOld = tooOldText(hello, view.metadata.format);
-  // The node is not removed, but this rejection code makes older versions stop.
+  // The node has not been removed. The `removed` code is used because it makes older versions stop.
   if (tooOld !== null) return { reject: tooOld, code: RejectionCode.removed };
   const known = view.metadata.nodes.get(hello.nodeId);
   if (known && known.incarnation !== hello.incarnation) {
@@ -139,7 +139,7 @@ function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Admissio
 
 /**
  * ⛔ This is the only place that admits a peer that is unauthenticated or has only a join token. Such a peer can call
- * only the RPCs that `mustAllowNonMember()` (rpc/dispatcher.ts) allows.
+ * only the RPCs that `authorizeNonMember()` (rpc/dispatcher.ts) allows.
  */
 function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | null {
   const { claim: { kind }, clusterId, isAuthenticated, nodeId } = hello;
@@ -228,8 +228,8 @@ export class RejectionTracker {
   readonly #last: Map<number, { code: number; firstMs: number; lastMs: number }> = new Map();
 
   /** Records a rejection by peer `from`. Returns the reason if the rejection is final, otherwise `null`. */
-  record(from: number, refusal: Rejection, view: RejectionView): string | null {
-    const { code, isAuthenticated, reason } = refusal;
+  record(from: number, rejection: Rejection, view: RejectionView): string | null {
+    const { code, isAuthenticated, reason } = rejection;
     if (!isAuthenticated) return null;
     const { nowMs } = view;
     const before = this.#last.get(from);

@@ -18,8 +18,8 @@ import { bootstrapCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
 
 /**
- * Number of intervals into which the wait is divided. A node on a busy host handles connections between them, so it
- * does not miss a connection attempt that arrived in time.
+ * Number of intervals into which the wait is divided. A node on a busy host handles pending connections between the
+ * intervals, so it does not miss a connection attempt that arrived in time.
  */
 const WAITS = 20;
 /** Maximum number of tracked callers. The limit is needed because callers are unauthenticated. */
@@ -50,8 +50,8 @@ export class BootstrapGuard {
   }
 
   /**
-   * Returns a caller whose cluster lists this node as a member. A cluster is ignored if its own node with this id has
-   * also connected, because the cluster is then only looking for a previous node at this address.
+   * Returns a caller whose cluster lists this node as a member. A cluster is ignored if it already has a running node
+   * with this id, which has also connected. That cluster is only contacting an address that one of its nodes once had.
    */
   #claimant(nodeId: number): Hello | undefined {
     const sinceMs = this.#clock.nowMs() - CALL_COUNTS_MS;
@@ -96,6 +96,6 @@ function claimText(nodeId: number, { nodeId: caller, clusterId, raftAddress }: H
     formatAddress(raftAddress)
   } reports that its cluster ${clusterId} has node ${nodeId} as a ` +
     `member, but the data directory is empty. Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
-    `remove-node ${nodeId} in that cluster, and start this node with --join. If that node is unknown, block its access to ` +
+    `remove-node ${nodeId} in that cluster, and start this node with --join. If you don't recognize node ${caller}, block its access to ` +
     `this port, or give all nodes a --password-file`;
 }

@@ -7,6 +7,8 @@
  * median does not help on a single node or when all hosts share a time server. With only two clocks, either may be
  * wrong, so both count as the median. The median is approximate, because the peers' samples are a few seconds old.
  *
+ * Rule O7 is defined in docs/internals/queue-rules.md.
+ *
  * @module
  */
 
@@ -36,7 +38,10 @@ export class ClusterClock implements Clock {
     return this.#own.nowMs();
   }
 
-  /** The latest plausible time, for timestamps. Later segments override a timestamp that is too late (retention.ts). */
+  /**
+   * The latest plausible time, for timestamps. If a seal time turns out to be in the future, retention uses the seal
+   * times of later segments instead (retention.ts).
+   */
   wallMs(): number {
     return Math.max(this.currentWallTimes().latestMs, this.#steady.now().latestMs);
   }

@@ -40,8 +40,8 @@ const COPY_NAME = "node.copy";
 /** Names of both files, in the order in which they are written. */
 export const IDENTITY_FILES: readonly string[] = [COPY_NAME, FILE_NAME];
 const RESTORE_TEXT =
-  `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. If there is none, replace the node if its data is ` +
-  `replicated, or export the messages with walrus dump and import them into a new node`;
+  `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. Without a backup, replace the node (replicated data), ` +
+  `or export the messages with walrus dump and import them into a new node (unreplicated data)`;
 /** Format version of `node.json`. Increment it when the meaning of a key changes. */
 const IDENTITY_FORMAT = 1;
 
@@ -104,7 +104,7 @@ export async function openIdentity(
   const found = await readIdentity(disk);
   // The node id may change until the directory belongs to a cluster.
   if (found !== null && (found.clusterId !== null || found.nodeId === nodeId)) {
-    mustBeUsable(found, nodeId);
+    validateIdentity(found, nodeId);
     return new IdentityFile(disk, found);
   }
   const identity = newIdentity(nodeId, random);
@@ -149,7 +149,7 @@ export async function readIdentity(disk: Disk): Promise<Identity | null> {
   const data = (await disk.list()).find(({ name }) => isStoreFile(name));
   if (data === undefined) return null;
   throw new ForeignDirectoryError(
-    `${FILE_NAME} is missing, but the data directory contains data (${data.name}), so its node is unknown. ` +
+    `${FILE_NAME} is missing, but the data directory contains data (${data.name}), so the node id is unknown. ` +
       RESTORE_TEXT,
   );
 }
@@ -223,8 +223,8 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
 }
 
 /** @throws {ForeignDirectoryError} if the directory belongs to another node, or must not be used. */
-function mustBeUsable(identity: Identity, nodeId: number): void {
-  // ⛔ The node would serve incomplete data, and reuse the offsets of the missing messages.
+function validateIdentity(identity: Identity, nodeId: number): void {
+  // ⛔ After an unfinished restore, the node would serve incomplete data and reuse the offsets of the missing messages.
   if (identity.restoring !== undefined) {
     throw new ForeignDirectoryError(
       "a restore into the data directory has not finished: run the same walrus restore command again. " +

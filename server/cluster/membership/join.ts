@@ -107,8 +107,8 @@ export interface JoinParts {
  * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when a
  * majority, including this node, has no cluster.
  *
- * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. It
- * would then bootstrap a second cluster and acknowledge messages there.
+ * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. With
+ * a timeout, it would bootstrap a second cluster and acknowledge messages there.
  */
 export async function isClusterAt(
   parts: JoinParts,
@@ -142,9 +142,9 @@ async function isMemberAt({ peers }: JoinParts, address: Address): Promise<boole
     return true;
   } catch (error) {
     if (error instanceof RemoteError) return true;
-    const refusal = error instanceof HandshakeRejectedError ? error.byOther : null;
-    if (refusal?.code === RejectionCode.noCluster) return false;
-    if (refusal?.code === RejectionCode.needsToken) return true;
+    const rejection = error instanceof HandshakeRejectedError ? error.byOther : null;
+    if (rejection?.code === RejectionCode.noCluster) return false;
+    if (rejection?.code === RejectionCode.needsToken) return true;
     throw error;
   }
 }
@@ -158,7 +158,7 @@ export async function joinCluster(
   const response = await requestJoin(parts, addresses, self);
   const secret = openSecret(response.secret, [identity.nodeKey.current]);
   if (secret === null) {
-    throw new RejectedError("the cluster secret is not encrypted for this node");
+    throw new RejectedError("failed to decrypt the cluster secret in the join response");
   }
   identity.clusterId = response.clusterId;
   identity.secret = secret;
@@ -213,8 +213,8 @@ export function serveJoin(
       const tooOld = tooOldText(caller, metadata.state.format);
       if (tooOld !== null) throw new RejectedError(tooOld);
       const ownBody = body.slice();
-      if (!caller.isAuthenticated) await mustBeOpen(metadata);
-      // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not receive the new one.
+      if (!caller.isAuthenticated) await requireOpenCluster(metadata);
+      // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not get the new secret.
       if (caller.session && caller.session.generation < parts.cluster.secret.generation) {
         throw new UnavailableError("the cluster secret has just been rotated: retry");
       }
@@ -232,10 +232,10 @@ export function serveJoin(
  * ⛔ The handshake admitted an unauthenticated peer because the local metadata has no users. That metadata may be
  * stale, and a joining node receives the cluster secret, so check again after a refresh.
  */
-async function mustBeOpen(metadata: Metadata): Promise<void> {
+async function requireOpenCluster(metadata: Metadata): Promise<void> {
   await metadata.refresh();
   if (metadata.state.users.byName.size === 0) return;
-  throw new UnavailableError("the cluster's first user has just been created: retry");
+  throw new UnavailableError("join rejected because the cluster now has users: retry");
 }
 
 /** Registers a new node and adds it as a learner. Runs on the Raft leader. */
@@ -258,7 +258,7 @@ export async function admitNewNode(
   // ⛔ An invalid key in metadata would make every rotation fail.
   if (!isPublicKey(publicKey)) throw new RejectedError(`node ${node.id} has no valid public key`);
   // Check reachability first, because it is slow and the membership may change meanwhile.
-  if (!metadata.state.nodes.has(node.id)) await mustBeReachable(parts.peers, node);
+  if (!metadata.state.nodes.has(node.id)) await requireReachable(parts.peers, node);
   // Decide on up-to-date metadata, because the decision is not validated again.
   await metadata.refresh({ timeoutMs: JOIN_TIMEOUT_MS });
   const known = metadata.state.nodes.get(node.id);
@@ -274,8 +274,8 @@ export async function admitNewNode(
     throw new UnavailableError("the cluster secret has just been rotated: retry");
   }
   await metadata.propose({ kind: "registerNode", ...node }, { timeoutMs: JOIN_TIMEOUT_MS });
-  // ⛔ Do this for an existing member too, because its configuration may be uncommitted. If this leader then failed,
-  // the next leader would not have the node, and the node would never retry after a successful response.
+  // ⛔ Add the learner even if it is already a member, because that configuration may be uncommitted. If this leader
+  // failed, the next leader would not know the node, and the node does not retry after a successful response.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
   return {
     clusterId,
@@ -289,7 +289,7 @@ export async function admitNewNode(
  * Checks that the new node is reachable at its advertised address. An unreachable node would still be assigned
  * replicas, and in a small cluster every append would wait for it. With 127.0.0.1, each peer would connect to itself.
  */
-async function mustBeReachable(
+async function requireReachable(
   peers: Pick<Peers, "callAddress">,
   { id, raftHost, raftPort }: NodeInfo,
 ): Promise<void> {

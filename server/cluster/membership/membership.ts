@@ -3,6 +3,8 @@
  * promotes learners that have caught up, spreads the voters across zones (`placement/voters.ts`), and upgrades the
  * metadata version when every node supports it. Failed steps are retried.
  *
+ * Rule Z4 is defined in docs/internals/placement.md.
+ *
  * @module
  */
 
@@ -86,13 +88,13 @@ export class Membership {
     return new Promise((resolve) => this.#announced.push(resolve));
   }
 
-  /** Resolves when metadata has this node epoch, which makes it the node's latest epoch for the cluster. */
+  /** Resolves when the node epoch of this process is registered in metadata, replacing the node's previous epoch. */
   registered(): Promise<void> {
     if (this.#isRegistered()) return Promise.resolve();
     return new Promise((resolve) => this.#registered.push(resolve));
   }
 
-  /** Handles a change to the nodes in metadata. Every node logs those declared lost, because that is irreversible. */
+  /** Handles a change to the nodes in metadata. Logs each node that was declared lost, because that is irreversible. */
   nodesChanged(): void {
     this.#handleAnnounced();
     const { metadata, logger } = this.#parts;
@@ -175,7 +177,7 @@ export class Membership {
     const { voters } = raft.status.config;
     const { demote, promote } = this.#voterChange((id) => this.#isCaughtUp(id));
     const staying = voters.filter((id) => !demote.includes(id));
-    // ⛔ Z4. Do not demote a live voter while another is down or draining. The majority would lose two votes.
+    // ⛔ Z4. Do not demote a live voter while another voter is down or draining. Two votes would be lost at once.
     const isSafe = () =>
       [...staying, ...promote].every((id) => this.#mayVote(id) && this.#isLive(id));
     if (demote.length > 0 && isSafe()) {
@@ -264,7 +266,7 @@ export class Membership {
   #isCaughtUp(learner: number): boolean {
     const { progress, committed } = this.#parts.raft.status;
     const known = progress.get(learner);
-    // Metadata changes rarely, so a dead learner may appear caught up. Promoting it would weaken the quorum.
+    // Metadata changes rarely, so a learner that is down may appear caught up. Promoting it would weaken the quorum.
     return known !== undefined && known.recentlyActive && known.match > 0 &&
       known.match + CAUGHT_UP_ENTRIES >= committed;
   }

@@ -38,7 +38,8 @@ export class NodeEpochHistory {
 
   /**
    * Starts a node epoch. ⛔ The epoch must be durable before any peer learns of it, so that the directory contains
-   * every epoch that the cluster has seen. If it cannot be saved, it gets no number and skips the rollback check.
+   * every epoch that the cluster has seen. An epoch that cannot be saved gets no sequence number, and is exempt from
+   * the rollback check.
    */
   static async begin(
     file: IdentityFile,
@@ -52,7 +53,10 @@ export class NodeEpochHistory {
     const next = withPending(history.former, history.#current);
     if (next === null) {
       const reason = `${PENDING_NODE_EPOCHS_MAX} earlier node epochs were never confirmed`;
-      withoutNumber("node epoch was not recorded", reason);
+      withoutNumber(
+        "node epoch was not recorded; skipping the rollback check for this start",
+        reason,
+      );
       return history;
     }
     const { identity } = file;
@@ -90,8 +94,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Removes the current epoch after a failed start. No peer may have learned of it. Without this, repeated failed
-   * starts would exhaust the limit on pending epochs.
+   * Removes the current epoch after a failed start. Call it only if no peer has learned of the epoch. Without this,
+   * repeated failed starts would exhaust the limit on pending epochs.
    */
   async undo(): Promise<void> {
     const { identity } = this.#file;

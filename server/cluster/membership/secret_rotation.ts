@@ -79,7 +79,10 @@ export interface RotatedSecret {
   unreachableNodes: number[];
 }
 
-/** Applies committed rotations on each node, and starts due ones as Raft leader. The broker calls {@link rotate}. */
+/**
+ * Applies committed rotations on each node. On the Raft leader, it also starts a rotation when one is due. The broker
+ * calls {@link rotate} at an operator's request.
+ */
 export class SecretRotation {
   readonly #parts: SecretRotationParts;
   readonly #job: BackgroundJob;
@@ -141,7 +144,7 @@ export class SecretRotation {
     const { isLive, metadata, random, secret } = this.#parts;
     await metadata.refresh();
     const passwords = await this.#passwordFingerprints();
-    this.#mustHaveNewest();
+    this.#requireLatestSecret();
     const { nodes, secret: { isDue } } = metadata.state;
     const { earlier, exposedPasswords } = secret.history;
     const history = {
@@ -161,14 +164,14 @@ export class SecretRotation {
       const { secret } = this.#parts;
       secret.learn(rotation);
       if (session === undefined || !isSameProof(proof, this.#proof("confirm", session))) {
-        throw new RejectedError("the cluster secret does not match");
+        throw new RejectedError("reauthentication failed: the cluster secret does not match");
       }
       session.generation = secret.generation;
       return this.#proof("confirmed", session);
     },
   });
 
-  #mustHaveNewest(): void {
+  #requireLatestSecret(): void {
     const { metadata, secret } = this.#parts;
     const { generation } = metadata.state.secret;
     if (secret.generation >= generation) return;
@@ -237,10 +240,10 @@ export class SecretRotation {
 
   async #finishRotation(): Promise<void> {
     const { secret } = this.#parts;
-    await undefined; // Raft may be applying a command.
+    await undefined; // Yield first, because Raft may be in the middle of applying a command.
     if (this.#isRunning && this.#mustRotate) await this.rotate();
     if (this.#isRunning && !secret.isSaved) await secret.save();
-    this.#mustHaveNewest();
+    this.#requireLatestSecret();
   }
 
   async #checkPasswords(): Promise<void> {

@@ -2,8 +2,8 @@
  * Bounds on the true time on a host whose wall clock may be temporarily wrong. They are used to compute message ages.
  *
  * Setting the wall clock does not affect the monotonic clock, so the offset between the two changes only when the wall
- * clock jumps. Any offset observed in the last one or two days may be the correct one. Timestamps use the latest, and
- * ages use the earliest. A jump in either direction can therefore delay a deletion, but never advance it.
+ * clock jumps. Any offset observed in the last one or two days may be the correct one. Timestamps use the largest
+ * offset, and ages use the smallest. A jump in either direction can therefore delay a deletion, but never advance it.
  *
  * Jumps before the process started are not detected. Resuming a suspended host counts as a jump.
  *

@@ -1,11 +1,11 @@
 /**
  * Decides when an unresponsive node is failed over (docs/internals/failure-detection.md).
  *
- * | observation on the Raft leader | the node is down after |
- * | ------------------------------ | ---------------------- |
- * | closed port (`Peers.portClosedOf`), confirmed by a majority of the voters | no delay |
+ * | observation on the Raft leader | delay before failover |
+ * | ------------------------------ | --------------------- |
+ * | closed port (`Peers.portClosedOf`), confirmed by a majority of the voters | none |
  * | no contact, and the host does not keep a probe connection open | `failoverMs` |
- * | no contact, but the host keeps it open: the process is paused | {@link PROCESS_PAUSE_MS} |
+ * | no contact, but the host keeps the probe connection open, so the process is paused | {@link PROCESS_PAUSE_MS} |
  *
  * ⛔ None of these observations proves a failure. For example, a firewall can refuse connections to a live node. They
  * only decide when segment recovery starts, and recovery never skips a step.
@@ -29,7 +29,10 @@ import {
 
 /** Maximum tolerated process pause, in milliseconds. */
 export const PROCESS_PAUSE_MS = 2500;
-/** Pause length that puts a node on probation, in milliseconds. Its later pauses are limited to `failoverMs`. */
+/**
+ * Length of a process pause that puts a node on probation, in milliseconds. During the probation, a pause longer than
+ * `failoverMs` causes a failover.
+ */
 export const LONG_PROCESS_PAUSE_MS = 1500;
 /** Duration of the probation, in milliseconds. */
 export const PROBATION_MS = 60_000;
@@ -44,7 +47,7 @@ interface NodeProcess {
   nodeEpoch: string;
 }
 
-/** Queries whether a voter has found this process's port closed. The voter waits up to `failoverMs` for that. */
+/** Queries whether a voter has found this process's port closed. The voter waits up to `failoverMs` to observe it. */
 const DETECTOR_RPC = defineService("failureDetector", {
   isPortClosed: rpc<NodeProcess, boolean>(),
 });
@@ -63,10 +66,10 @@ export interface FailureDetectorParts {
 }
 
 /** The detector's state for one node since the last contact. */
-interface Silence {
+interface Outage {
   readonly sinceMs: number;
   /** The voters that have found the port closed. `null` until they are queried. */
-  witnesses: Set<number> | null;
+  confirmingVoters: Set<number> | null;
   probe: PortProbe | null;
   /** Tolerated process pause for this outage, in milliseconds. */
   readonly processPauseMs: number;
@@ -75,12 +78,12 @@ interface Silence {
 /** Detects failed nodes on the Raft leader. On other nodes, it serves the leader's queries about closed ports. */
 export class FailureDetector {
   readonly endpoints: Endpoints = serve(DETECTOR_RPC, {
-    isPortClosed: (asked) => this.#awaitPortClosed(asked),
+    isPortClosed: (request) => this.#awaitPortClosed(request),
   });
   readonly #parts: FailureDetectorParts;
-  readonly #silences: Map<number, Silence> = new Map();
+  readonly #outages: Map<number, Outage> = new Map();
   /** Time of each node's last long process pause. */
-  readonly #pausedForMs: Map<number, number> = new Map();
+  readonly #lastLongPauseAtMs: Map<number, number> = new Map();
   /** Resolves when this node next finds a peer's port closed. */
   #nextPortClosed = Promise.withResolvers<void>();
 
@@ -88,7 +91,10 @@ export class FailureDetector {
     this.#parts = parts;
   }
 
-  /** Handles a peer's closed port. ⛔ Raft abandons its leader only on this local evidence, never on a peer's report. */
+  /**
+   * Handles a peer's closed port. ⛔ A Raft follower treats its leader as down only if it has found the port closed
+   * itself, never because of a peer's report.
+   */
   onPeerPortClosed(node: number): void {
     this.#parts.raft.onLeaderDown(node);
     this.#nextPortClosed.resolve();
@@ -99,7 +105,7 @@ export class FailureDetector {
   /** Called when this node becomes the Raft leader. */
   onElected(): void {
     for (const node of this.#parts.peers.nodeIds()) {
-      this.#silenceOf(node).witnesses = null;
+      this.#outageOf(node).confirmingVoters = null;
       this.#queryVoters(node);
       this.msUntilDown(node);
     }
@@ -112,48 +118,50 @@ export class FailureDetector {
   msUntilDown(node: number): number {
     const { clock, config: { failoverMs }, nodeId, peers } = this.#parts;
     if (node === nodeId) return Infinity;
-    const silence = this.#silenceOf(node);
-    if (this.#hasMajority(node, silence)) return 0;
-    const silentMs = clock.nowMs() - silence.sinceMs;
-    if (silentMs === Infinity) return 0;
-    if (silentMs < failoverMs - PROBE_BEFORE_MS) return failoverMs - PROBE_BEFORE_MS - silentMs;
-    silence.probe ??= peers.probe(node, PROCESS_PAUSE_MS);
-    if (silentMs < failoverMs) return failoverMs - silentMs;
-    // ⛔ Wait until the host has had time to respond to the probe. A newly elected leader has only just started it.
-    if (silence.probe?.state === "asked") return PROBE_POLL_MS;
-    if (silence.probe?.state !== "open") return 0;
-    if (silentMs > LONG_PROCESS_PAUSE_MS) this.#pausedForMs.set(node, clock.nowMs());
-    return Math.max(0, Math.min(PROBE_POLL_MS, silence.processPauseMs - silentMs));
+    const outage = this.#outageOf(node);
+    if (this.#hasMajority(node, outage)) return 0;
+    const noContactMs = clock.nowMs() - outage.sinceMs;
+    if (noContactMs === Infinity) return 0;
+    if (noContactMs < failoverMs - PROBE_BEFORE_MS) {
+      return failoverMs - PROBE_BEFORE_MS - noContactMs;
+    }
+    outage.probe ??= peers.probe(node, PROCESS_PAUSE_MS);
+    if (noContactMs < failoverMs) return failoverMs - noContactMs;
+    // ⛔ Wait until the host has had time to respond. A newly elected leader may have only just started the probe.
+    if (outage.probe?.state === "pending") return PROBE_POLL_MS;
+    if (outage.probe?.state !== "open") return 0;
+    if (noContactMs > LONG_PROCESS_PAUSE_MS) this.#lastLongPauseAtMs.set(node, clock.nowMs());
+    return Math.max(0, Math.min(PROBE_POLL_MS, outage.processPauseMs - noContactMs));
   }
 
   stop(): void {
-    for (const { probe } of this.#silences.values()) probe?.close();
+    for (const { probe } of this.#outages.values()) probe?.close();
     this.#nextPortClosed.resolve();
   }
 
-  #silenceOf(node: number): Silence {
+  #outageOf(node: number): Outage {
     const { config, peers } = this.#parts;
     const sinceMs = peers.lastContactMs(node);
-    const known = this.#silences.get(node);
+    const known = this.#outages.get(node);
     if (known?.sinceMs === sinceMs) return known;
     known?.probe?.close();
     // ⛔ Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
-    const isOnProbation = sinceMs - (this.#pausedForMs.get(node) ?? -Infinity) < PROBATION_MS;
+    const isOnProbation = sinceMs - (this.#lastLongPauseAtMs.get(node) ?? -Infinity) < PROBATION_MS;
     const processPauseMs = isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS;
-    const silence = { sinceMs, witnesses: null, probe: null, processPauseMs };
-    this.#silences.set(node, silence);
-    return silence;
+    const outage = { sinceMs, confirmingVoters: null, probe: null, processPauseMs };
+    this.#outages.set(node, outage);
+    return outage;
   }
 
-  /** ⛔ One witness is not enough. Otherwise restarting a firewall between two nodes would cause a failover. */
-  #hasMajority(node: number, { witnesses }: Silence): boolean {
-    if (witnesses === null || this.#signed(node) === null) return false;
+  /** ⛔ One voter is not enough. Otherwise restarting a firewall between two nodes would cause a failover. */
+  #hasMajority(node: number, { confirmingVoters }: Outage): boolean {
+    if (confirmingVoters === null || this.#processWithClosedPort(node) === null) return false;
     const { voters } = this.#parts.raft.status.config;
-    return voters.filter((id) => witnesses.has(id)).length >= majorityOf(voters.length);
+    return voters.filter((id) => confirmingVoters.has(id)).length >= majorityOf(voters.length);
   }
 
   /** Returns the node's registered process if this node has found its port closed, otherwise `null`. */
-  #signed(node: number): NodeProcess | null {
+  #processWithClosedPort(node: number): NodeProcess | null {
     const nodeEpoch = this.#parts.peers.portClosedOf(node);
     const isKnown = this.#parts.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
     return nodeEpoch !== null && isKnown ? { node, nodeEpoch } : null;
@@ -162,19 +170,19 @@ export class FailureDetector {
   /** Queries the voters, once per outage. If too few confirm the closed port, the timeout applies. */
   #queryVoters(node: number): void {
     const { nodeId, onNodeDown, peers, raft } = this.#parts;
-    const signed = this.#signed(node);
-    const silence = this.#silenceOf(node);
-    if (signed === null || silence.witnesses !== null) return;
-    const witnesses = silence.witnesses = new Set<number>();
+    const closedProcess = this.#processWithClosedPort(node);
+    const outage = this.#outageOf(node);
+    if (closedProcess === null || outage.confirmingVoters !== null) return;
+    const confirmingVoters = outage.confirmingVoters = new Set<number>();
     const count = (voter: number) => {
-      const wasDown = this.#hasMajority(node, silence);
-      witnesses.add(voter);
-      if (!wasDown && this.#hasMajority(node, this.#silenceOf(node))) onNodeDown(node);
+      const wasDown = this.#hasMajority(node, outage);
+      confirmingVoters.add(voter);
+      if (!wasDown && this.#hasMajority(node, this.#outageOf(node))) onNodeDown(node);
     };
     count(nodeId);
     for (const voter of raft.status.config.voters) {
       if (voter === nodeId || voter === node) continue;
-      DETECTOR_RPC.isPortClosed.call(peers, voter, signed)
+      DETECTOR_RPC.isPortClosed.call(peers, voter, closedProcess)
         .then((isPortClosed) => isPortClosed && count(voter), () => {});
     }
   }

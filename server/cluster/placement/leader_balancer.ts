@@ -18,7 +18,7 @@ import { FREE_SHARE_MIN, type Topology } from "./topology.ts";
  * few milliseconds. At this rate, 10,000 partitions take about five minutes.
  */
 const MOVES_PER_CHECK = 250;
-/** Maximum number of times the backoff after reverted transfers doubles. By default it reaches two hours. */
+/** Maximum number of times the backoff doubles after reverted transfers. By default the backoff reaches two hours. */
 const DOUBLINGS_MAX = 6;
 /** Minimum free fraction of a receiving node's volume. With less, the node would soon lose the partitions again. */
 const RECEIVER_FREE_SHARE_MIN = 1.5 * FREE_SHARE_MIN;
@@ -45,8 +45,9 @@ export class LeaderBalancer {
   #overloadedSinceMs = Infinity;
   #last: LeaderMoves | null = null;
   /**
-   * Number of consecutive plans that were reverted. Each one doubles the backoff. ⛔ This node may reach a target that
-   * the Raft leader cannot. Every transfer would then fail over immediately, and create new segments indefinitely.
+   * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. ⛔ A target may be reachable
+   * from this node but not from the Raft leader. Every transferred partition would then fail over immediately, and
+   * without the backoff the transfers would create new segments indefinitely.
    */
   #timesUndone = 0;
 

@@ -53,8 +53,8 @@ interface Planned {
  * A plan of leadership transfers for one check. The caller queries it for each partition that the node leads.
  *
  * All nodes plan concurrently, from slightly stale metadata. If they all transferred partitions to the least loaded
- * node, it would become overloaded. Therefore only the most loaded node transfers, until it reaches the average. The
- * next node follows when metadata reflects the change.
+ * node, that node would become overloaded. Therefore only the most loaded node transfers leadership, until it is down
+ * to the average. The next most loaded node starts its transfers when metadata reflects the change.
  */
 export class LeaderMoves {
   readonly #parts: LeaderMovesParts;
@@ -88,12 +88,12 @@ export class LeaderMoves {
   get wereUndone(): boolean {
     return this.#parts.available.some((node) => {
       if (node === this.#parts.node) return false;
-      const given = this.#transfers.filter(({ next }) => next === node);
-      const lost = given.filter(({ partition, segment }) => {
+      const transferred = this.#transfers.filter(({ next }) => next === node);
+      const lost = transferred.filter(({ partition, segment }) => {
         const { leader, number } = openSegmentOf(partition);
         return leader !== node && number > segment + 1;
       });
-      return 2 * lost.length > given.length;
+      return 2 * lost.length > transferred.length;
     });
   }
 

@@ -110,7 +110,7 @@ export class Liveness {
 
   /**
    * Returns the time until the failover of a node that is still in contact, in milliseconds. It is negative if the
-   * failover is overdue. `FailureDetector` handles unresponsive nodes. There are three cases:
+   * failover is overdue. `FailureDetector` handles unresponsive nodes. A node in contact is failed over in three cases:
    *
    * - The Raft leader cannot connect to the node (a firewall, an expired certificate). The node receives nothing from
    *   Raft, so it has no lease and cannot append.

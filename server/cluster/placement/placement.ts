@@ -157,8 +157,8 @@ export class Placer {
     // An explicit assignment takes priority over free space.
     const leaders = assigned === undefined ? topology.leadersAmong(available) : available;
     // Keep a leader that has state outside the log: group members, or the leases of queue messages.
-    const knowsMore = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
-    if (knowsMore && leaders.includes(current)) return current;
+    const hasLeaderState = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
+    if (hasLeaderState && leaders.includes(current)) return current;
     return assigned?.find((id) => leaders.includes(id)) ??
       (partitions.length > 1
         ? stickyLeader(partition, leaders)

@@ -10,6 +10,8 @@
  *
  * Only rules 1 to 3 can make a replica set misplaced. The hash spreads the load regardless of the node ids.
  *
+ * Rule Z1 is defined in docs/internals/placement.md.
+ *
  * @module
  */
 

@@ -11,6 +11,8 @@
  *
  * With fewer than three zones, the same rule applies to hosts.
  *
+ * Rule Z2 is defined in docs/internals/placement.md.
+ *
  * @module
  */
 

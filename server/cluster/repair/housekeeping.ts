@@ -2,6 +2,8 @@
  * Periodic maintenance on each node. It rolls over misplaced open segments, rebalances leadership, deletes obsolete
  * replicas, and repairs corrupt ones. It also expires unused committed offsets, groups and transactional ids.
  *
+ * Rule Z3 is defined in docs/internals/placement.md.
+ *
  * @module
  */
 
@@ -150,7 +152,8 @@ export class Housekeeping {
       if (partition.assigned !== undefined) return false;
       const hasBetter = known.get(replicas) ?? topology.misplacement(replicas, available) !== null;
       known.set(replicas, hasBetter);
-      // ⛔ Z3. A leader that is low on space may have to stay. Without this test, every check would seal its segments.
+      // ⛔ Z3. Compare with the actual next placement. A leader that is low on space may have to remain the leader, and
+      // every check would otherwise seal its segments again.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
     };
   }

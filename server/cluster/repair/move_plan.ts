@@ -14,6 +14,8 @@
  *
  * ⛔ V4. No move reduces the number of zones or hosts.
  *
+ * Rule V4 is defined in docs/internals/repair.md.
+ *
  * @module
  */
 

@@ -46,8 +46,8 @@ const DELAY_MS_PER_SEGMENT = 0.1;
 /** Initial backoff of a segment after a failed move, in planning intervals. Other segments are tried meanwhile. */
 const BACKOFF_INTERVALS = 6;
 /**
- * Maximum number of times that backoff doubles. By default it reaches one hour. A plan tries one failing segment per
- * target, so with a fixed backoff, seven corrupt segments would alternate and starve all others.
+ * Maximum number of times the backoff doubles. By default the backoff reaches one hour. A plan tries only one failing
+ * segment per target. With a fixed backoff, seven corrupt segments would take turns and starve all other segments.
  */
 const DOUBLINGS_MAX = 6;
 /** Maximum number of segments whose failures are tracked. */

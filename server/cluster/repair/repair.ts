@@ -29,7 +29,7 @@ import { CopyPostponedError, type RepairLink, StepRunner } from "./step_runner.t
 const CHECK_MS = 1000;
 /** Delay before repair continues scanning a long list of segments, in milliseconds. */
 const SCAN_DELAY_MS = 10;
-/** Maximum number of concurrent steps in the cluster. Below 128 nodes, the limits in `node_slots.ts` are lower. */
+/** Maximum number of concurrent steps in the cluster. With fewer than 128 nodes, `node_slots.ts` limits them first. */
 const STEPS_MAX = 256;
 /** Time for which other sources are preferred after a copy from the bucket has failed, in milliseconds. */
 const BUCKET_AVOIDED_MS = 60_000;
@@ -92,17 +92,32 @@ export class Repair {
         "Replica copies and deletions in progress in the cluster. Reported by the Raft leader.",
         (p) => p.running,
       ),
-      walrus_repair_copied_replicas_total: counter("Segment replicas copied.", (p) => p.copied),
-      walrus_repair_deleted_replicas_total: counter("Excess replicas deleted.", (p) => p.dropped),
-      walrus_repair_failures_total: counter("Failed repairs. They are retried.", (p) => p.failed),
+      walrus_repair_copied_replicas_total: counter(
+        "Segment replicas copied by repair or rebalancing.",
+        (p) => p.copied,
+      ),
+      walrus_repair_deleted_replicas_total: counter(
+        "Excess segment replicas deleted by repair or rebalancing.",
+        (p) => p.dropped,
+      ),
+      walrus_repair_failures_total: counter(
+        "Failed attempts to copy or delete a segment replica. They are retried.",
+        (p) => p.failed,
+      ),
     }),
     defineRowMetrics({ rows: () => [this.rebalance] }, {
       walrus_rebalance_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
-      walrus_rebalance_moves_pending: gauge("Planned moves not yet started.", (r) => r.planned),
+      walrus_rebalance_moves_pending: gauge(
+        "Planned replica moves that have not started.",
+        (r) => r.planned,
+      ),
       walrus_rebalance_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
-      walrus_rebalance_moved_bytes_total: counter("Bytes copied for moves.", (r) => r.movedBytes),
+      walrus_rebalance_moved_bytes_total: counter(
+        "Bytes copied for replica moves.",
+        (r) => r.movedBytes,
+      ),
       walrus_rebalance_imbalance_ratio: gauge(
-        "1 minus the disk usage of the emptiest node divided by that of the fullest.",
+        "Disk usage imbalance: 1 - (usage of the emptiest node / usage of the fullest node).",
         (r) => r.imbalance,
       ),
     }),
@@ -283,7 +298,7 @@ export class Repair {
     const { logger, metadata, raft } = this.#parts;
     const timeoutMs = REQUEST_TIMEOUT_MS;
     // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft member has been
-    // removed. That happened at least one check ago, so the node has had time to learn of it.
+    // removed. The removal was at least one check ago, so the node has had time to learn of it.
     //
     // ⛔ Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected leader may have
     // applied only part of the log, and its metadata may not contain any node yet.
@@ -330,7 +345,10 @@ export class Repair {
     }
   }
 
-  /** Whether the node has any replica. Yields to the event loop, so the `removeNode` command checks again. */
+  /**
+   * Whether the node has any replica. The scan yields to the event loop, so its result may be stale. The `removeNode`
+   * command therefore checks again.
+   */
   async #holdsAnything(id: number): Promise<boolean> {
     const { clock, metadata } = this.#parts;
     let isFound = false;

@@ -253,11 +253,11 @@ export function hasSealed(partition: PartitionInfo | undefined): boolean {
 
 /** Memoizes the view per node, because it is queried for thousands of segments. */
 function memoized(view: RepairView): RepairView {
-  const once = (ask: (node: number) => boolean) => {
+  const once = (query: (node: number) => boolean) => {
     const known = new Map<number, boolean>();
     return (node: number) => {
       let result = known.get(node);
-      if (result === undefined) known.set(node, result = ask(node));
+      if (result === undefined) known.set(node, result = query(node));
       return result;
     };
   };

@@ -1,6 +1,8 @@
 /**
  * Decides whether a sealed segment needs a replica added or dropped. Pure.
  *
+ * Rules V4 and V5 are defined in docs/internals/repair.md.
+ *
  * @module
  */
 
@@ -102,8 +104,8 @@ export function targetReplicas(
 
 /**
  * Returns a predicate for whether a segment of the partition is under-replicated. Replicas on lost or draining nodes do
- * not count. A replica is missing even if no target node exists, including after a node removal or a restore
- * (`expectedNodes`). Offloaded segments and holes are never under-replicated.
+ * not count. A replica counts as missing even if no node is available to host it, for example after a node removal or
+ * a restore (`expectedNodes`). Offloaded segments and holes (ranges lost in a restore) are never under-replicated.
  */
 export function underReplication(
   state: MetadataState,
@@ -166,7 +168,8 @@ export function stepFor(
 
 /**
  * Returns the lost replicas whose replacement is deferred because their entire zone is unresponsive. Zones usually
- * return, and repair would add 50% to every other disk. ⛔ V5. A segment with a single live replica never waits.
+ * return, and with three zones repair would add 50% more data to each remaining disk. ⛔ V5. The repair of a segment
+ * with a single live replica is never deferred.
  */
 function awaitedReplicas(
   state: MetadataState,
@@ -189,7 +192,7 @@ function goneReplica(
   view: Pick<RepairView, "isLost">,
 ): number | undefined {
   const { keepers, segment, partition: { topic: { replicationFactor } } } = subject;
-  // ⛔ Drop a lost replica only after it has been replaced. Until then it may return with all its records.
+  // ⛔ Drop a lost replica only after it has been replaced, because its node may still return with all the records.
   if (keepers.length >= replicationFactor) {
     const lost = segment.replicas.find((id) => view.isLost(id) && !isLeaving(state, id));
     if (lost !== undefined) return lost;
@@ -233,8 +236,8 @@ function remainingReplicas(
 
 /**
  * Chooses a live node for a new replica, ranked against the remaining replicas. If the best node is busy, an equally
- * ranked node with a free slot is used, so that all nodes share the work. If no node has enough free space, one is
- * returned anyway. That step fails before copying, and its error informs the operator.
+ * ranked node with a free slot is used, so that all nodes share the work. If no node has enough free space, a full node
+ * is returned anyway. The step then fails before copying, and its error informs the operator.
  */
 function targetFor(
   state: MetadataState,

@@ -89,10 +89,13 @@ export class Scrub {
       walrus_scrub_passes_total: counter("Complete checksum scans of the disk.", (p) => p.passes),
       walrus_scrub_read_segments_total: counter("Segment replicas scanned.", (p) => p.segments),
       walrus_scrub_read_bytes_total: counter("Bytes scanned for corruption.", (p) => p.bytes),
-      walrus_scrub_pending_segments: gauge("Replicas left in this scan.", (p) => p.segmentsLeft),
+      walrus_scrub_pending_segments: gauge(
+        "Segment replicas remaining in the current checksum scan.",
+        (p) => p.segmentsLeft,
+      ),
       walrus_scrub_corrupt_segments_total: counter("Corrupt replicas found.", (p) => p.corrupt),
       walrus_scrub_corrupt_internal_logs_total: counter(
-        "Corrupt internal logs found, such as the metadata log. The node may not restart.",
+        "Corrupt internal logs found, such as the metadata log. If above 0, the node may fail to restart.",
         (p) => p.corruptInternalLogs,
       ),
     }),

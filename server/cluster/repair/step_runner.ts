@@ -4,6 +4,8 @@
  * ⛔ V2. The order is copy, compare, add, and only then drop. Each command is conditional on the version of the replica
  * set that its checks relied on (`expectedChanges`).
  *
+ * Rules V1, V2 and V3 are defined in docs/internals/repair.md.
+ *
  * @module
  */
 
@@ -79,7 +81,7 @@ interface Sealed {
   readonly expectedChanges: number;
 }
 
-/** A copied slice and its start time. `bytes` includes earlier bytes whose throttling delay was capped. */
+/** A copied slice and its start time. `bytes` includes bytes of earlier slices that are not yet fully throttled. */
 interface TimedSlice {
   readonly bytes: number;
   readonly startMs: number;
@@ -123,7 +125,8 @@ export class StepRunner {
     this.#pendingBytes.delete(step);
     if (added === null) return;
     const { digests, lastSlice } = added;
-    // ⛔ V2. The digests are valid only for this log, and only if the addition is the sole change since they were read.
+    // ⛔ V2. The digests are valid only for this generation of the segment, and only if adding the replica is the sole
+    // change since they were read.
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
@@ -171,7 +174,7 @@ export class StepRunner {
       this.#isUnchanged(sealed) &&
       (isSlow ? this.#mayMove(step) && !this.#needsRepair(step) : isActive());
     for (let reached = -1, debtBytes = 0; isWanted();) {
-      if (kind === "copy") this.#mustHaveSpace(step);
+      if (kind === "copy") this.#reserveSpace(step);
       const startMs = clock.nowMs();
       const pacedBytes = Math.ceil(moveBytesPerSecond(node) * MOVE_SLICE_MS / 1000);
       const maxBytes = Math.min(isSlow ? pacedBytes : Infinity, SLICE_BYTES_MAX);
@@ -199,7 +202,7 @@ export class StepRunner {
    *
    * @throws {CopyPostponedError}
    */
-  #mustHaveSpace(step: CopyStep): void {
+  #reserveSpace(step: CopyStep): void {
     const { state } = this.#parts.metadata, view = this.#parts.view();
     const volume = view.topology.volumeOf(step.node);
     if (volume === undefined) return;
@@ -216,7 +219,7 @@ export class StepRunner {
         `node ${step.node} has ${
           Math.max(0, freeBytes)
         } bytes free. The copy needs ${neededBytes}, ` +
-          `and must leave ${floorBytes} for appends. Add disk space or nodes, or delete data`,
+          `and ${floorBytes} must remain free for appends. Add disk space or nodes, or delete data`,
       );
     }
     this.#pendingBytes.set(step, neededBytes);
@@ -264,8 +267,8 @@ export class StepRunner {
     ]);
     if (original.length !== end || !isSameDigest(original, copy)) {
       throw new Error(
-        `the copy on node ${node} (${describe(copy)}) differs from that on node ${from} ` +
-          `(${describe(original)}), which should have ${end} records`,
+        `the copy on node ${node} (${describe(copy)}) does not match its source on node ${from} ` +
+          `(${describe(original)}); expected ${end} records`,
       );
     }
     return new Map([[from, original], [node, copy]]);
@@ -298,12 +301,12 @@ export class StepRunner {
       keepers.flatMap((id) => digests.get(id) ?? []).filter(({ length }) => length === end);
     const errors = new Map<number, string>();
     if (completeDigests().length < needed) {
-      const ask = (id: number) =>
+      const query = (id: number) =>
         link.digest(id, target).then(
           (digest) => void digests.set(id, digest),
           (error) => void errors.set(id, error.message),
         );
-      await Promise.all(keepers.filter((id) => !digests.has(id)).map(ask));
+      await Promise.all(keepers.filter((id) => !digests.has(id)).map(query));
     }
     const whole = completeDigests();
     if (whole.length < needed || !whole.every((digest) => isSameDigest(digest, whole[0]!))) {

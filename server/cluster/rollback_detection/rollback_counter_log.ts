@@ -43,9 +43,10 @@ export type PeerCounters = Map<string, PeerCounter>;
 /** Owns the `marks/` logs. `RollbackDetector` calls it, with at most one write in flight. */
 export class RollbackCounterLog {
   /**
-   * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. An uncertain log may have lost
-   * its last frame, so one is added. That frame was either a torn write, which was never announced, or is corrupt. The
-   * two cases are indistinguishable (docs/internals/crash-recovery.md).
+   * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. If crash recovery discarded the
+   * last frame of a log (`log.certain` is false), the counter is incremented by 1. That frame was either a torn write,
+   * whose counter was never sent, or a corrupt frame, whose counter may have been sent. The two cases are
+   * indistinguishable (docs/internals/crash-recovery.md).
    */
   readonly counterAtStart: number;
   /** The peer counters that were on disk at startup. */
@@ -72,7 +73,7 @@ export class RollbackCounterLog {
     );
     this.previousPeerCounters = peerCounters;
     const last = logs.at(-1);
-    // A log stays uncertain after corruption, so start a new one.
+    // `log.certain` stays false after corruption, so start a new log in that case.
     this.#log = last?.certain ? last : null;
     this.#old = logs.filter((log) => log !== this.#log);
   }

@@ -61,7 +61,7 @@ export class RollbackDetector {
   #durable = 0;
   /** The counter that was last sent on each connection. */
   readonly #sent: WeakMap<Hello, number> = new WeakMap();
-  /** Number of other appends to the log store: at the last check, and covered by a durable counter. */
+  /** Appends to the log store, excluding counter writes: the count at the last check, and the count already covered. */
   #seen = 0;
   #covered = 0;
 

@@ -127,15 +127,15 @@ export class Backup {
         (status) => status.damage !== null,
       ),
       walrus_backup_conflict: gauge(
-        "1 if the backup has stopped because a clone of the cluster writes to the same folder.",
+        "1 if the backup has stopped because a clone of the cluster writes to the same prefix.",
         (status) => status.isCopy,
       ),
       walrus_backup_stale_partitions: gauge(
-        "Partitions whose newest messages are missing from the latest restore point, up to 10.",
+        "Partitions whose newest messages are missing from the latest restore point. Capped at 10.",
         (status) => status.silent.length,
       ),
       walrus_bucket_missing_objects: gauge(
-        "Objects that are missing or archived and have no local replica, up to 10.",
+        "Bucket objects that are missing or archived and have no local replica. Capped at 10.",
         (status) => status.missing.length,
       ),
     }),
@@ -276,7 +276,8 @@ export class Backup {
       );
     }
     const isUnshared = responses.some((response) => response?.isUnshared);
-    // ⛔ Objects uploaded to a different bucket are missing here. A new planner verifies and repairs the backup.
+    // ⛔ The nodes share a bucket again, but it lacks the objects that were uploaded to the other bucket. Appoint a new
+    // planner, which verifies and repairs the backup.
     if (this.#wasUnshared && !isUnshared) {
       this.#appointed = { node, term, count: count + 1, sweepsAtOnce: true };
     }

@@ -1,6 +1,8 @@
 /**
  * The backup's RPCs between nodes, and the types that its components share.
  *
+ * Rule 2 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 
@@ -206,15 +208,15 @@ export function serveBackup(
     upload(job: UploadJob): Promise<UploadResult>;
   } | null,
 ): Endpoints {
-  const mustHaveBackup = () => {
+  const requireBackup = () => {
     if (backup === null) throw new RejectedError(`node ${nodeId} was started without --bucket`);
     return backup;
   };
   return serve(BACKUP_RPC, {
-    appoint: (appointment) => mustHaveBackup().onAppoint(appointment),
-    ends: (asked) => {
-      mustHaveBackup();
-      return asked.map(([partition, number]) => {
+    appoint: (appointment) => requireBackup().onAppoint(appointment),
+    ends: (requested) => {
+      requireBackup();
+      return requested.map(([partition, number]) => {
         const led = segments.led(partition);
         if (led?.number !== number) return null;
         // ⛔ Rule 2. Uncommitted records may never become part of the segment.
@@ -222,7 +224,7 @@ export function serveBackup(
         return { position, offset, bytes };
       });
     },
-    deferDeletes: (ms) => mustHaveBackup().deferDeletes(ms),
-    upload: (job) => mustHaveBackup().upload(job),
+    deferDeletes: (ms) => requireBackup().deferDeletes(ms),
+    upload: (job) => requireBackup().upload(job),
   });
 }

@@ -95,7 +95,9 @@ export function bucketReadsOf(
   };
   const manifests: Manifests = ({ partition, range }, { isNonBlocking = false } = {}) =>
     attempt(shared, { partition, segment: range, isNonBlocking }, () => {
-      const manifest = source.mustHave(source.manifest(manifestObjectOf({ partition, range })));
+      const manifest = source.requireLoaded(
+        source.manifest(manifestObjectOf({ partition, range })),
+      );
       return manifest.segmentsOf(range);
     });
   return { storedLogs, manifests };
@@ -167,7 +169,7 @@ export function storedObjectOf({ partition, segment }: Stored): SegmentObject {
 }
 
 /** ⛔ Throws unless the object's length matches the segment's. Otherwise consumers could receive wrong offsets. */
-export function mustFit({ entries, length }: Digest, segment: SegmentInfo): void {
+export function validateObjectLength({ entries, length }: Digest, segment: SegmentInfo): void {
   if (length === segment.length && entries === segment.count) return;
   throw new UnavailableError(
     `its object has ${entries} messages in ${length} records, expected ${segment.count} in ${segment.length}`,
@@ -236,8 +238,8 @@ class BucketLog implements StoredLog {
   #attempt<T>(use: (object: IndexedObject) => T): Promise<T> {
     const { source } = this.#shared;
     return attempt(this.#shared, { ...this.#stored, isNonBlocking: this.#isNonBlocking }, () => {
-      const object = source.mustHave(source.index(this.#object));
-      mustFit(object.digest, this.#stored.segment);
+      const object = source.requireLoaded(source.index(this.#object));
+      validateObjectLength(object.digest, this.#stored.segment);
       return use(object);
     });
   }
@@ -245,7 +247,7 @@ class BucketLog implements StoredLog {
   #window(object: IndexedObject, block: number): { window: Window; blocks: ReadResult[] } {
     const { source } = this.#shared;
     const window = source.window(object, block, this.#isNonBlocking ? "deferred" : "blocking");
-    return { blocks: source.mustHave(window), window: window! };
+    return { blocks: source.requireLoaded(window), window: window! };
   }
 
   #read(object: IndexedObject, place: SegmentLocation, limits: ReadLimits): ReadResult {
@@ -259,16 +261,17 @@ class BucketLog implements StoredLog {
     const isConsumed = limits.maxBytes === 1 || read.firstOffset + read.entryCount ===
         blocks.at(-1)!.firstOffset + blocks.at(-1)!.entryCount;
     this.#shared.cache.touch(window, { isConsumed });
-    this.#readAhead(read, { block: number, goesOn: place.by === "offset" });
+    this.#readAhead(read, { block: number, crossesSegments: place.by === "offset" });
     return read;
   }
 
   /**
-   * Records a read in this block, and starts the read-ahead. With `goesOn`, it continues into the following segments.
+   * Records a read in this block, and starts the read-ahead. With `crossesSegments`, the read-ahead continues into the
+   * following segments.
    */
   #readAhead(
     { bytes, entryCount, firstOffset }: ReadResult,
-    { block, goesOn }: { block: number; goesOn: boolean },
+    { block, crossesSegments }: { block: number; crossesSegments: boolean },
   ): void {
     const { readEnds, source } = this.#shared;
     let { segment } = this.#stored;
@@ -290,7 +293,7 @@ class BucketLog implements StoredLog {
       }
       leftBytes -= WINDOW_BYTES_MIN;
       const end = segment.baseOffset + segment.count!;
-      if (!goesOn || end < logStartOffsetOf(partition)) return;
+      if (!crossesSegments || end < logStartOffsetOf(partition)) return;
       const next = this.#segmentAhead(end);
       if (next === undefined || !isOffloaded(next)) return;
       segment = next;

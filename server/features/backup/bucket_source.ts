@@ -1,6 +1,7 @@
 /**
  * The bucket as a source for the read cache (`partitions/cache/mod.ts`). It loads indexes, manifests, and windows of
- * adjacent blocks. No call blocks: each starts the request, and {@link BucketSource.mustHave} throws `WouldBlockError`.
+ * adjacent blocks. No call blocks: each starts the request, and {@link BucketSource.requireLoaded} throws
+ * `WouldBlockError` until the data has arrived.
  *
  * @module
  */
@@ -127,7 +128,7 @@ export class BucketSource {
    * @throws {WouldBlockError} if the load is in flight or could not start.
    * @throws {UnavailableError} if the load has failed or timed out.
    */
-  mustHave<Value>(range: CachedRange<Value> | null): Value {
+  requireLoaded<Value>(range: CachedRange<Value> | null): Value {
     if (range === null) {
       this.#spaceRetry ??= sleep(this.#clock, SPACE_RETRY_MS).then(() =>
         void (this.#spaceRetry = null)

@@ -8,9 +8,12 @@
  * 2. It writes the empty object `claims/<number>-<token>`.
  * 3. It lists the claims. If one of them is not in its metadata, it uploads nothing.
  *
- * A clone that has a token also has all data uploaded under it. After a fork, each cluster writes its claim before it
- * lists, so at least one detects the other. That cluster records a conflict and writes `claims/closed`, which stops the
- * other cluster too, because neither can determine which is the original.
+ * A clone whose metadata has a token also has all the data that was uploaded under that token. After a fork, each
+ * cluster writes its claim before it lists the claims, so at least one cluster detects the other. It records a conflict
+ * and *closes* the folder by writing `claims/closed`, which forbids further writes and deletes. That stops both
+ * clusters, because neither can determine which is the original.
+ *
+ * Rule 12 is defined in docs/internals/backup.md.
  *
  * @module
  */
@@ -52,9 +55,9 @@ export class Claims {
    * @returns whether the folder contains a claim of this cluster.
    * @throws the same errors as {@link claim}.
    */
-  async mustOwnFolder(): Promise<boolean> {
+  async requireFolderOwnership(): Promise<boolean> {
     const { folder, metadata } = this.#context;
-    await this.mustHaveNoConflict();
+    await this.requireNoConflict();
     let known = this.#known(), listed = await this.#list(known);
     if (listed.every((name) => known.includes(name))) return listed.length > 0;
     // The unknown claim may be from another planner of this cluster, so refresh metadata before and after listing.
@@ -67,13 +70,13 @@ export class Claims {
     throw await reportConflict(
       this.#context,
       foreign === closedObjectName(folder)
-        ? `the folder ${folder} was closed`
+        ? `the folder ${folder} was closed to further writes`
         : `found the foreign claim ${foreign}`,
     );
   }
 
   /** @throws {RejectedError} if metadata records a conflict. Closes the folder first, to stop the other cluster. */
-  async mustHaveNoConflict(): Promise<void> {
+  async requireNoConflict(): Promise<void> {
     const { folder } = this.#context, { conflict } = this.#history;
     if (conflict === null) return;
     if (!this.#isClosed) await this.#put(closedObjectName(folder));
@@ -88,16 +91,16 @@ export class Claims {
 
   async #claim(): Promise<void> {
     const { clusterId, folder, metadata, random } = this.#context;
-    await this.mustHaveNoConflict();
+    await this.requireNoConflict();
     const { claimCount, suffix, unclosed } = this.#history, previous = this.#known().at(-1);
-    // ⛔ Close the old folders. Otherwise a clone could take one over and delete segments that are not copied yet.
+    // ⛔ Close the old folders. Otherwise a clone could claim an old folder and delete segments that are not copied yet.
     for (const old of unclosed) await this.#put(closedObjectName(clusterId + old));
     // Write the previous claim first. Otherwise attempts during an outage would evict all written claims from metadata.
     if (previous !== undefined && previous !== this.#written) await this.#write(previous);
     const claim = { number: claimCount + 1, token: random.uuid().replaceAll("-", "").slice(-16) };
     await metadata.propose({ kind: "claimBackup", suffix, ...claim });
     await this.#write(claimObjectName(folder, claim));
-    await this.mustOwnFolder();
+    await this.requireFolderOwnership();
   }
 
   async #write(name: string): Promise<void> {

@@ -17,6 +17,8 @@
  * ⛔ U3. A segment object is a two-level hash tree. The index has the SHA-256 of each block, and metadata has the
  * SHA-256 of the index. Tampering is therefore detected even when only one block is read. Tail objects have only CRCs.
  *
+ * Rule U3 is defined in docs/internals/bucket-layout.md.
+ *
  * @module
  */
 
@@ -262,7 +264,7 @@ export async function readSegmentIndex(
   const blocks = decodeIndex(BLOCKS, { name, encoded });
   let position = 0, offset = 0, at = blocks[0]?.at;
   for (const block of blocks) {
-    mustBeValid(name, block);
+    validateBlock(name, block);
     if (block.position !== position || block.offset !== offset || block.at !== at) {
       throw corrupt(name, "the blocks in its index are not contiguous");
     }
@@ -278,7 +280,7 @@ export async function readTailIndex(source: ObjectSource, name: string): Promise
   const chunks = decodeIndex(list(CHUNK), { name, encoded: await readIndex(source, name) });
   let end = 0;
   for (const chunk of chunks) {
-    mustBeValid(name, chunk);
+    validateBlock(name, chunk);
     if (chunk.at < end) throw corrupt(name, "the chunks in its index overlap");
     end = chunk.at + chunk.lengthBytes;
   }
@@ -297,7 +299,7 @@ function decodeIndex<T>(
   }
 }
 
-function mustBeValid(name: string, { at, count, entryCount, lengthBytes }: Block): void {
+function validateBlock(name: string, { at, count, entryCount, lengthBytes }: Block): void {
   if (count > 0 && entryCount <= count && lengthBytes > 0 && lengthBytes <= BLOCK_BYTES_MAX) return;
   throw corrupt(name, `its index has an invalid size for the block at byte ${at}`);
 }
@@ -375,13 +377,13 @@ async function checkedRecords(
 export function decodeSegmentHeader(start: Uint8Array): SegmentHeader {
   const reader = new ByteReader(start);
   if (reader.u32() !== MAGIC) throw new MalformedError("This is not a Walrus object.");
-  mustKnowFormat(reader.u8());
+  validateBucketFormat(reader.u8());
   reader.u8();
   return JSON.parse(reader.string());
 }
 
 /** @throws {MalformedError} if the object has an unsupported format version. */
-export function mustKnowFormat(format: number): void {
+export function validateBucketFormat(format: number): void {
   if (format === BUCKET_FORMAT) return;
   throw new MalformedError(
     `The object has format ${format}, expected ${BUCKET_FORMAT}. It is corrupt, or was written by another version ` +

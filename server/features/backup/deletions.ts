@@ -1,6 +1,8 @@
 /**
  * Collects the sweep's deletions into batches.
  *
+ * Rule 12 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 

@@ -1,6 +1,8 @@
 /**
  * Looks up segments inside folded ranges by reading their manifests. The sweep and the verification use it.
  *
+ * Rule F2 is defined in docs/internals/tiered-storage.md.
+ *
  * @module
  */
 

@@ -2,6 +2,8 @@
  * The partition leader's work on folded ranges (`metadata/folds.ts`). It folds offloaded segments into segment
  * manifests, applies retention within a range, and unfolds a range for rehydration or compaction. `tiers.ts` runs it.
  *
+ * Rule F1 is defined in docs/internals/tiered-storage.md.
+ *
  * @module
  */
 
@@ -88,13 +90,13 @@ export class Folding {
     const id = { partition: partitionName, sequence, sha256 };
     const name = manifestObjectName(folder, { ...id, topicEpoch });
     await this.#parts.store.put(name, bytes);
-    // ⛔ F1. Read the manifest back, because after the command it is the only record of these segments.
+    // ⛔ F1. Read the manifest back, because after `foldSegments` commits it is the only record of these segments.
     await readManifest(this.#parts, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
     await this.#parts.metadata.propose({ kind: "foldSegments", ...id, folder, replaced });
   }
 
-  /** Encodes the manifest. In a separate method, the decoded rows are freed before they reach the old generation. */
+  /** Encodes the manifest. This is a separate method so that the decoded rows are freed before V8 promotes them. */
   async #encode(
     partition: PartitionInfo,
     { entries, run }: { run: readonly SegmentInfo[]; entries: readonly FoldedSegment[] },
@@ -186,7 +188,9 @@ export class Folding {
   async unfold({ partition, segment }: Due): Promise<void> {
     const range = segment as FoldedRange;
     if (estimatedSnapshotBytes(this.#parts.metadata.state) >= METADATA_WARNING_BYTES) {
-      throw new ReportedError("metadata is too large to unfold more segments");
+      throw new ReportedError(
+        "cannot load more offloaded segments from their manifests: the cluster metadata is near its size limit",
+      );
     }
     const segments = (await readRange(this.#parts, { partition, range }))
       .all() as UnfoldedSegment[];

@@ -117,7 +117,7 @@ export class BucketGuard {
         () => this.health.problem === null,
       ),
       walrus_bucket_mismatched_nodes: gauge(
-        "Live nodes whose probe objects are missing from this node's bucket.",
+        "Live nodes that appear to use a different bucket than this node.",
         () => this.health.unseenNodes.length,
       ),
       walrus_bucket_operations_total: counter("Operations on the bucket.", (c) => c.calls),
@@ -125,8 +125,14 @@ export class BucketGuard {
         "Failed operations on the bucket.",
         (c) => c.failedCalls,
       ),
-      walrus_bucket_uploaded_bytes_total: counter("Bytes uploaded.", (c) => c.uploadedBytes),
-      walrus_bucket_downloaded_bytes_total: counter("Bytes downloaded.", (c) => c.downloadedBytes),
+      walrus_bucket_uploaded_bytes_total: counter(
+        "Bytes uploaded to the bucket.",
+        (c) => c.uploadedBytes,
+      ),
+      walrus_bucket_downloaded_bytes_total: counter(
+        "Bytes downloaded from the bucket.",
+        (c) => c.downloadedBytes,
+      ),
     }),
   ];
 
@@ -179,7 +185,7 @@ export class BucketGuard {
       url: this.#parts.store.url,
       problem: this.#problem,
       warnings: this.#warnings,
-      unseenNodes: this.#unfound().map(({ id }) => id)
+      unseenNodes: this.#unconfirmedPeers().map(({ id }) => id)
         .filter((id) => this.#others.get(id)?.state === "overdue"),
     };
   }
@@ -187,7 +193,7 @@ export class BucketGuard {
   /** `null` if all live nodes are confirmed to share this node's bucket, otherwise the reason. */
   get notSharedReason(): string | null {
     this.#followFolder();
-    const [other] = this.#unfound();
+    const [other] = this.#unconfirmedPeers();
     return other ? `node ${other.id} is not confirmed to use the same bucket` : null;
   }
 
@@ -223,7 +229,7 @@ export class BucketGuard {
     const { nodes } = this.#parts.metadata.state;
     for (const id of this.#others.keys()) if (!nodes.has(id)) this.#others.delete(id);
     const isNew = ({ id, nodeEpoch }: NodeInfo) => this.#others.get(id)?.nodeEpoch !== nodeEpoch;
-    if (!this.#unfound({ isDeadToo: true }).some(isNew)) return;
+    if (!this.#unconfirmedPeers({ includesDownNodes: true }).some(isNew)) return;
     this.#failures = 0;
     this.#scheduleCheck(this.#nextBackoffMs());
   }
@@ -231,7 +237,7 @@ export class BucketGuard {
   async #call<T>(work: () => Promise<T>): Promise<T> {
     this.#counts.calls++;
     try {
-      await this.#mustBeAccepted();
+      await this.#requireVerifiedBucket();
       return await work();
     } catch (error) {
       const kind = error instanceof ObjectStoreError ? error.kind : null;
@@ -248,7 +254,7 @@ export class BucketGuard {
     this.#scheduleCheck(this.#probedMs + this.#parts.everyMs - this.#parts.clock.nowMs());
   }
 
-  #mustBeAccepted(): Promise<void> {
+  #requireVerifiedBucket(): Promise<void> {
     const { clock, everyMs } = this.#parts;
     this.#followFolder();
     if (clock.nowMs() < this.#acceptance.endMs) return this.#acceptance.done;
@@ -320,10 +326,10 @@ export class BucketGuard {
     const { clock, everyMs } = this.#parts;
     this.#state = "checking";
     if (this.#isProbeDue || clock.nowMs() >= this.#probedMs + PROBE_EVERY_MS) await this.#probe();
-    if (this.#problem === null) await this.#seekOthers().catch(() => this.#callFailed());
+    if (this.#problem === null) await this.#findPeerMarkers().catch(() => this.#callFailed());
     if (this.#state !== "checking") return;
     this.#state = "idle";
-    if (this.#problem !== null || this.#unfound({ isDeadToo: true }).length > 0) {
+    if (this.#problem !== null || this.#unconfirmedPeers({ includesDownNodes: true }).length > 0) {
       return this.#scheduleCheck(this.#nextBackoffMs());
     }
     this.#failures = 0;
@@ -337,8 +343,8 @@ export class BucketGuard {
     const before = { problem: this.#problem, warnings: this.#warnings, ms: this.#probedMs };
     const folder = this.#folder;
     try {
-      await this.#mustBeAccepted();
-      this.#warnings = await this.#tryAllCalls();
+      await this.#requireVerifiedBucket();
+      this.#warnings = await this.#probeOperations();
       this.#problem = null;
     } catch (error) {
       const { advice, kind, message } = error as ObjectStoreError;
@@ -361,7 +367,7 @@ export class BucketGuard {
   }
 
   /** Tests each operation, and writes this node's marker object. Returns warnings that do not stop the backup. */
-  async #tryAllCalls(): Promise<string[]> {
+  async #probeOperations(): Promise<string[]> {
     const { self, store } = this.#parts, folder = this.#folder;
     const name = probeObjectName(folder, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
@@ -394,10 +400,10 @@ export class BucketGuard {
     return warnings;
   }
 
-  async #seekOthers(): Promise<void> {
+  async #findPeerMarkers(): Promise<void> {
     const { clock, logger, self, store } = this.#parts, folder = this.#folder;
     let isAnyNew = false;
-    for (const { id, nodeEpoch } of this.#unfound()) {
+    for (const { id, nodeEpoch } of this.#unconfirmedPeers()) {
       const checkedMs = clock.nowMs();
       if (this.#others.get(id)?.nodeEpoch !== nodeEpoch) {
         this.#others.set(id, { nodeEpoch, sinceMs: checkedMs, state: "sought" });
@@ -416,12 +422,12 @@ export class BucketGuard {
   }
 
   /** Returns the peers whose marker objects have not been found. */
-  #unfound({ isDeadToo = false } = {}): NodeInfo[] {
+  #unconfirmedPeers({ includesDownNodes = false } = {}): NodeInfo[] {
     const { isLive, metadata, self } = this.#parts;
     return [...metadata.state.nodes.values()].filter(({ id, nodeEpoch }) => {
       const other = this.#others.get(id);
       const isFound = other?.state === "found" && other.nodeEpoch === nodeEpoch;
-      return id !== self.id && !isFound && (isDeadToo || isLive(id));
+      return id !== self.id && !isFound && (includesDownNodes || isLive(id));
     });
   }
 }

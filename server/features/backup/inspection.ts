@@ -50,7 +50,7 @@ const SAMPLE_BYTES_MAX = 8 * 1024 * 1024;
 const BLOCKS_PER_READ = 4;
 /** Maximum number of corrupt objects tracked, and of missing objects reported per inspection. */
 const CORRUPT_OBJECTS_MAX = 1000;
-/** Number of folded ranges checked concurrently. With more, their listings would reach the old generation. */
+/** Number of folded ranges checked concurrently. With more, V8 would promote their listings to the old generation. */
 const RANGE_CONCURRENCY = 2;
 
 /** A restore point that this planner has written. */
@@ -85,7 +85,10 @@ export class Inspector {
   readonly unlisted: Set<string> = new Set();
   readonly #context: FolderContext;
   readonly #signal: AbortSignal;
-  /** Corrupt objects, which every inspection rereads: the first block of the failed run, or `null` for all blocks. */
+  /**
+   * Corrupt objects, which every inspection rereads. The value is the first block of the read that failed, or `null` to
+   * reread all blocks.
+   */
   readonly #corrupt = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
   /** The corrupt objects that were replaced by a different well-formed object. */
   readonly #replaced: Set<string> = new Set();
@@ -109,7 +112,7 @@ export class Inspector {
   }
 
   /**
-   * Inspects the bucket once. A concurrent sweep can cause false findings, which a second inspection does not retry.
+   * Inspects the bucket once. A concurrent sweep can cause false findings, so the caller repeats the inspection.
    *
    * @throws {ObjectStoreError} if the bucket cannot be read.
    * @throws {RejectedError} if an object's records do not match its name.
@@ -129,7 +132,8 @@ export class Inspector {
     await this.#findFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
-    // List the tails again now. A long sweep keeps replacing objects, so a second inspection would only miss others.
+    // List the tail objects again immediately. A long sweep keeps replacing them, so a second inspection would miss
+    // different ones.
     await this.#addTails(await this.#listTails(new Sample(this.#context)));
     findings.gaps.length = 0;
     await this.#findGaps(point, findings);
@@ -286,14 +290,17 @@ export class Inspector {
       if (this.#indexed.has(name) || this.#corrupt.has(name)) return;
       const chunks = await unlessUnusable(readTailIndex(this.#context, name));
       if (chunks === null) return void this.unlisted.delete(name);
-      await this.#mustFitName(name, chunks);
+      await this.#validateChunkName(name, chunks);
       for (const chunk of chunks) this.#cover(chunk);
       this.#indexed.set(name, version);
     }, SCAN_LIMIT);
   }
 
-  /** Reports a conflict if a chunk object does not match its name. Restores trust the name, so no upload can fix it. */
-  async #mustFitName(name: string, chunks: readonly Chunk[]): Promise<void> {
+  /**
+   * Reports a conflict if a single-chunk object does not match its name. Restores rely on the name, so another upload
+   * cannot fix the mismatch.
+   */
+  async #validateChunkName(name: string, chunks: readonly Chunk[]): Promise<void> {
     const parsed = parseTailName(name);
     if (parsed?.kind !== "pieces") return;
     const { from, partition, segment } = parsed.chunk, [first] = chunks;

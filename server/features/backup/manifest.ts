@@ -14,6 +14,8 @@
  *
  * ⛔ U3. Metadata has the SHA-256 of the entire manifest, which makes the manifest another level of the hash tree.
  *
+ * Rule M8 is defined in docs/internals/restore.md. Rules U1, U3 and U4 are defined in docs/internals/bucket-layout.md.
+ *
  * @module
  */
 
@@ -38,9 +40,9 @@ import {
 import type { RangeSegments } from "../../replication/mod.ts";
 import {
   BUCKET_FORMAT,
-  mustKnowFormat,
   type ObjectSource,
   ReplacedObjectError,
+  validateBucketFormat,
 } from "./data_object.ts";
 import { manifestObjectName, parseManifestName } from "./names.ts";
 
@@ -135,7 +137,12 @@ export class Manifest {
   readonly #view: DataView;
   readonly #rows: number;
 
-  /** ⛔ U4. Validates the content, because a restore also reads the digest from the bucket. @throws {MalformedError} */
+  /**
+   * ⛔ U4. Validates the content. A matching digest is not enough, because a restore reads the expected digest from the
+   * bucket too.
+   *
+   * @throws {MalformedError}
+   */
   constructor(bytes: Uint8Array) {
     this.lengthBytes = bytes.length;
     this.#bytes = bytes;
@@ -143,7 +150,7 @@ export class Manifest {
     this.#rows = (bytes.length - HEAD_BYTES) / ROW_BYTES;
     if (!Number.isInteger(this.#rows) || this.#rows < 1) throw invalid("length");
     if (this.#view.getUint32(0, true) !== MAGIC) throw invalid("header");
-    mustKnowFormat(bytes[4]!);
+    validateBucketFormat(bytes[4]!);
     for (let row = 0; row < this.#rows; row++) {
       const isNext = row === 0 || (this.#u32(row, AT.number) > this.#u32(row - 1, AT.number) &&
         this.#u64(row, AT.baseOffset) === this.#endOf(row - 1));
@@ -159,8 +166,8 @@ export class Manifest {
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
     if (!fits) throw invalid("range of segments");
-    // ⛔ M8. A restore shifts the range's seal times but cannot modify the manifest. It may also move a future seal
-    // time back, which must not make the other segments older.
+    // ⛔ M8. A restore shifts the range's seal times in metadata but cannot modify the manifest, so apply the same shift
+    // here. The shift is never negative: moving a future seal time back must not make the other segments older.
     const shiftMs = Math.max(
       0,
       range.sealedMs - this.#u64(last, AT.sealedMs),

@@ -9,7 +9,7 @@ import type { BackupContext } from "./backup_calls.ts";
 import { checksumIn, encodeSnapshotObject } from "./restore_point.ts";
 import type { IndexedCommand } from "./restore_point_types.ts";
 
-/** Minimum bytes of commands that restore points retry before a new snapshot is uploaded. */
+/** Minimum total bytes of commands that restore points repeat before a new snapshot is uploaded. */
 const REPEATED_BYTES_MIN = 64 * 1024;
 /** Maximum bytes of commands buffered since the snapshot. */
 const COMMAND_BYTES_MAX = 16 * 1024 * 1024;
@@ -23,7 +23,7 @@ export interface Snapshot {
   readonly checksum: string;
   /** Bucket time of the last cycle that created the snapshot or wrote a restore point with it. */
   usedMs: number;
-  /** Bytes of commands that restore points may still retry before the snapshot is replaced. */
+  /** Remaining bytes of commands that restore points may repeat before the snapshot is replaced. */
   budgetBytes: number;
 }
 
@@ -66,7 +66,9 @@ export class MetadataLog {
 
   /** Returns the commands from the snapshot to the current state. @throws {UnavailableError} if some are missing. */
   commandsSince(snapshot: Snapshot): IndexedCommand[] {
-    if (snapshot !== this.#snapshot) throw new UnavailableError("too many metadata changes");
+    if (snapshot !== this.#snapshot) {
+      throw new UnavailableError("too many metadata changes during the backup cycle");
+    }
     snapshot.budgetBytes -= this.#commands!.bytes;
     return [...this.#commands!.list];
   }

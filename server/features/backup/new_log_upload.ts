@@ -50,8 +50,9 @@ export async function uploadNewLog(
       `node ${other} uses a different bucket: configure the same bucket on all nodes`,
     );
   }
-  // ⛔ Rule 12. No new claim is needed, because no restore point references the object before metadata has its SHA-256.
-  await new Claims(context).mustOwnFolder();
+  // ⛔ Rule 12 (docs/internals/backup.md). No new claim is needed, because no restore point references the object before
+  // metadata has its SHA-256.
+  await new Claims(context).requireFolderOwnership();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {
     while (isLive(node) && !metadata.state.isGone(range)) {

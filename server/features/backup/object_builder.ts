@@ -62,7 +62,7 @@ export async function writeBody(
   body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   { fingerprint, store, target }: { store: Writer; target: ObjectTarget; fingerprint: Fingerprint },
 ): Promise<void> {
-  async function* noted() {
+  async function* fingerprinted() {
     let lengthBytes = 0, checksum = 0;
     for await (const bytes of body) {
       lengthBytes += bytes.length;
@@ -71,8 +71,8 @@ export async function writeBody(
     }
     Object.assign(fingerprint, { lengthBytes, checksum });
   }
-  if (target === null) { for await (const _ of noted()); }
-  else await store.put(target.name, noted(), { isCreateOnly: target.isCreateOnly });
+  if (target === null) { for await (const _ of fingerprinted()); }
+  else await store.put(target.name, fingerprinted(), { isCreateOnly: target.isCreateOnly });
 }
 
 async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Array> {

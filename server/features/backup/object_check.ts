@@ -1,6 +1,8 @@
 /**
  * Verifies a segment object before it becomes the only copy of the segment.
  *
+ * Rule 13 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 
@@ -46,7 +48,7 @@ export async function checkedIndexOf(
   { readsBlocks = false }: CheckOptions = {},
 ): Promise<SegmentIndex> {
   const { name } = object;
-  const head = await mustBeReadable(source, name);
+  const head = await requireReadable(source, name);
   const index = await readSegmentIndex(source, object);
   if (!readsBlocks && await hasMatchingChecksum(source, head, index)) return index;
   for (let at = 0; at < index.blocks.length; at += BLOCKS_PER_READ) {
@@ -62,7 +64,7 @@ export function isUnusable(error: unknown): boolean {
 }
 
 /** @throws {ObjectStoreError} unless the object exists in a storage class that is immediately readable. */
-export async function mustBeReadable({ store }: CheckSource, name: string): Promise<ObjectHead> {
+export async function requireReadable({ store }: CheckSource, name: string): Promise<ObjectHead> {
   const head = await store.head(name);
   if (head === null) throw new ObjectStoreError("missing", `the object ${name} does not exist`);
   if (head.isArchived) throw new ObjectStoreError("archived", `the object ${name} is archived`);

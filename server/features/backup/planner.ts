@@ -3,6 +3,9 @@
  * and writes a restore point. Its state can be rebuilt from metadata and the latest restore point. Two concurrent
  * planners are safe.
  *
+ * Rules 2, 3, M4, M5 and M7 are defined in docs/internals/backup.md. Rule B3 is defined in
+ * docs/internals/compaction.md.
+ *
  * @module
  */
 
@@ -92,13 +95,19 @@ export class Planner {
   #currentMs: number | null = null;
   /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
-  /** `#currentMs` from a previous planner's restore point. It is reported late, because an idle cluster has no lag. */
+  /**
+   * `#currentMs` according to a previous planner's restore point. It is reported only from `shownFromMs`, because an
+   * idle cluster has an old restore point but no backup lag.
+   */
   #inherited: { currentMs: number; shownFromMs: number } | null = null;
   /** Raft index of the last command other than a claim. A claim alone does not require a new restore point. */
   #changedIndex: number;
   #isIdle = true;
   #isRestorePointDue = false;
-  /** Time of the last attempted restore point. ⛔ A failed write may still arrive, and must not sort as the latest. */
+  /**
+   * Time of the last attempted restore point. ⛔ A write that appeared to fail may still reach the bucket, so the next
+   * restore point must have a later time.
+   */
   #triedMs = 0;
   #isStoring = false;
   #running: readonly Upload[] = [];
@@ -243,20 +252,20 @@ export class Planner {
 
   async #runCycle(): Promise<void> {
     const { everyMs } = this.#context;
-    await this.#claims.mustHaveNoConflict();
+    await this.#claims.requireNoConflict();
     if (this.#newest === undefined) await this.#takeOver();
     await this.#verifier.checkNewest();
     // An idle cluster writes nothing to the bucket.
     if (this.#isIdle && !this.#isRestorePointDue && await this.#isStillIdle()) {
-      return void await this.#claims.mustOwnFolder();
+      return void await this.#claims.requireFolderOwnership();
     }
     const startMs = await this.#bucketMs();
     this.#bucketFailures = 0;
     await this.#deferDeletes(Math.max(DEFERRED_DELETE_CYCLES * everyMs, REQUEST_TIMEOUT_MS));
     try {
-      const asked = await this.#runSurvey(startMs);
-      this.#isIdle = this.#isUnchanged(asked.partitions);
-      if (!this.#isIdle || this.#isRestorePointDue) await this.#writeRestorePoint(asked);
+      const surveyResult = await this.#runSurvey(startMs);
+      this.#isIdle = this.#isUnchanged(surveyResult.partitions);
+      if (!this.#isIdle || this.#isRestorePointDue) await this.#writeRestorePoint(surveyResult);
     } finally {
       this.#running = [];
       if (!this.#stop.signal.aborted) await this.#deferDeletes(0);
@@ -277,7 +286,7 @@ export class Planner {
         if (!isGone && !(error instanceof MalformedError)) throw error;
       });
     await this.#confirm();
-    const isClaimed = await this.#claims.mustOwnFolder();
+    const isClaimed = await this.#claims.requireFolderOwnership();
     if (!restorePoint) return void (this.#newest = null);
     // A claim precedes every restore point. Without one, the restore point's origin cannot be established.
     if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
@@ -294,7 +303,7 @@ export class Planner {
         if (segment.count !== null && !segment.mayHaveLost) {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
-        // Skip old segments. Their object may have been lost after their chunks were deleted.
+        // Skip old segments. The segment object may have been lost after the sweep deleted the segment's chunks.
         const isYoung = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
         if (segment.stored === null && isYoung) {
           this.#covered.set(keyOf(name, segment.number), end);
@@ -403,7 +412,7 @@ export class Planner {
   }
 
   async #writeRestorePoint(
-    { snapshot, partitions: surveyed, ...asked }: SurveyResult,
+    { snapshot, partitions: surveyed, ...surveyResult }: SurveyResult,
   ): Promise<void> {
     const { clock, folder, store, writer } = this.#context;
     const { uploader } = this.#parts;
@@ -423,21 +432,27 @@ export class Planner {
     const tails = this.#uploads.tails.slice(-TAILS_MAX).map((name) =>
       name.slice(folder.length + 1)
     );
-    const restorePoint = { ...asked, timeMs, snapshotIndex: snapshot.index, tails, partitions };
+    const restorePoint = {
+      ...surveyResult,
+      timeMs,
+      snapshotIndex: snapshot.index,
+      tails,
+      partitions,
+    };
     const isWhole = !partitions.some(({ isUnresponsive }) => isUnresponsive);
     const name = restorePointObjectName(folder, { ...restorePoint, writer, isWhole });
-    if (await this.#isLate(asked)) throw cycleTimeout();
+    if (await this.#isLate(surveyResult)) throw cycleTimeout();
     this.#stop.signal.throwIfAborted();
     await clock.turns.next("background");
     const object = encodeRestorePoint(restorePoint);
     const failure = await uploader.put(name, object, { checksFirst: false })
       .then(() => null, (error: Error) => error);
-    if (await this.#isLate(asked)) {
+    if (await this.#isLate(surveyResult)) {
       await store.delete(name);
       throw cycleTimeout();
     }
     if (failure !== null) throw failure;
-    snapshot.usedMs = asked.startMs;
+    snapshot.usedMs = surveyResult.startMs;
     // Keep the tail objects that a repair has added meanwhile.
     const named = new Set(tails.map((name) => `${folder}/${name}`));
     this.#verifier.onTails([...named]);
@@ -545,7 +560,8 @@ export class Planner {
       if (isDone) {
         if (!isObject) this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
       } else if (now?.topicEpoch === topicEpoch && segment.number < now.segments[0]!.number) {
-        // The segment was deleted before its upload. Omit it, or a retention of seconds would fail almost every cycle.
+        // The segment was deleted before its upload. Omit it. Otherwise a topic with a retention of a few seconds would
+        // fail almost every cycle.
         [firstSegment, failed] = [segment.number + 1, undefined];
       } else if (this.#uploads.isLost(upload)) this.#verifier.onLost(segment);
       else failed ??= upload;
@@ -557,7 +573,8 @@ export class Planner {
       if (now?.topicEpoch !== topicEpoch) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
       const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
-      // ⛔ B3. Compaction of this topic does not wait for uploads, so ending it at a sealed segment could lose keys.
+      // ⛔ B3. Compaction of the offsets topic does not wait for uploads. A restore point that ends in one of its sealed
+      // segments could therefore lack keys.
       const losesKeys = name === INTERNAL_OFFSETS_TOPIC && failed.segment.count !== null &&
         partition.info.compaction.generation > 0;
       if (!isDue || losesKeys) return problem;

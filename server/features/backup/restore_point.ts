@@ -42,8 +42,8 @@ import {
   parsePartitionName,
   partitionName,
 } from "../../metadata/mod.ts";
-import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
-import { mustBeValidRestorePoint, mustBeValidState } from "./restore_point_checks.ts";
+import { BUCKET_FORMAT, type ObjectSource, validateBucketFormat } from "./data_object.ts";
+import { validateMetadataState, validateRestorePoint } from "./restore_point_checks.ts";
 import type { IndexedCommand, RestorePoint, SurveyedEnd } from "./restore_point_types.ts";
 import { parseRestorePointName, type RestorePointName, snapshotObjectName } from "./names.ts";
 
@@ -108,7 +108,7 @@ export async function readRestorePoint(
       return { name, topicEpoch, first, second, bytes, firstSegment, isUnresponsive };
     }, LIST_LIMITS),
   };
-  mustBeValidRestorePoint(restorePoint);
+  validateRestorePoint(restorePoint);
   return restorePoint;
 }
 
@@ -153,12 +153,12 @@ export async function readStateBefore(
   const state = source.clock === undefined
     ? decodeSnapshot(reader.rest())
     : await source.clock.turns.run(decodeSnapshotInSteps(reader.rest()));
-  mustBeValidState(state);
+  validateMetadataState(state);
   for (const { bytes, index } of restorePoint.commands) {
     if (index <= restorePoint.indexBefore) state.apply(decodeCommand(bytes), []);
   }
   await source.clock?.turns.next("background");
-  mustBeValidState(state);
+  validateMetadataState(state);
   return state;
 }
 
@@ -199,7 +199,7 @@ async function readIntact(
   });
   const end = bytes.length - SHA256_BYTES;
   // Check the format first, because another format may use a different checksum.
-  if (end >= 1) mustKnowFormat(bytes[0]!);
+  if (end >= 1) validateBucketFormat(bytes[0]!);
   if (
     end < 1 || await (sha256 ?? sha256Of)(bytes.subarray(0, end)) !== bytes.subarray(end).toHex()
   ) {

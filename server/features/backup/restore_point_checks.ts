@@ -3,6 +3,8 @@
  * with write access to the bucket can compute one. Downstream code asserts the invariants of these values, and a failed
  * assertion stops the node.
  *
+ * Rule U4 is defined in docs/internals/bucket-layout.md.
+ *
  * @module
  */
 
@@ -24,7 +26,7 @@ const TIME_MS_MAX = 8.64e15;
 const TOPIC_NAME = /^[!-.0-~]{1,255}$/;
 
 /** @throws {MalformedError} if a name or a number is invalid. */
-export function mustBeValidRestorePoint(
+export function validateRestorePoint(
   { partitions, startMs, tails, timeMs }: RestorePoint,
 ): void {
   if (Math.max(timeMs, startMs) > TIME_MS_MAX) throw invalid("time", Math.max(timeMs, startMs));
@@ -42,12 +44,12 @@ export function mustBeValidRestorePoint(
 }
 
 /** @throws {MalformedError} if a name is invalid, or a partition's segments are inconsistent. */
-export function mustBeValidState({ topics }: MetadataState): void {
+export function validateMetadataState({ topics }: MetadataState): void {
   const folders = new Set<string>();
   for (const { name, partitions } of topics.values()) {
     if (!TOPIC_NAME.test(name)) throw invalid("topic name", name);
     if (partitions.length === 0) throw invalid("number of partitions of the topic", name);
-    for (const partition of partitions) mustBeValidPartition(partition, folders);
+    for (const partition of partitions) validatePartition(partition, folders);
   }
   for (const folder of folders) {
     if (!isObjectName(folder) || folder.includes("/")) throw invalid("folder", folder);
@@ -55,7 +57,7 @@ export function mustBeValidState({ topics }: MetadataState): void {
 }
 
 /** Validates a partition, and adds the folders that it references to `folders`. */
-function mustBeValidPartition({ name, segments }: PartitionInfo, folders: Set<string>): void {
+function validatePartition({ name, segments }: PartitionInfo, folders: Set<string>): void {
   const open = segments.at(-1);
   if (
     open?.count !== null || !Number.isSafeInteger(open.baseOffset) ||

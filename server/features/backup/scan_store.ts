@@ -7,6 +7,8 @@
  *
  * ⛔ Rule 12. Only reads are retried, because each delete needs a conflict check immediately before it is sent.
  *
+ * Rule 12 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 

@@ -3,6 +3,8 @@
  * restore point will reference. Step 1 is a first pass over all partitions, step 2 queries the offsets topic again, and
  * step 3 is a second pass over the other partitions.
  *
+ * Rules M1, M2 and M6 are defined in docs/internals/backup.md.
+ *
  * @module
  */
 
@@ -20,7 +22,10 @@ import type { BackupContext, LogEnd } from "./backup_calls.ts";
 
 /** Number of partitions per RPC. Each side then spends about a millisecond on it. */
 const QUERY_BATCH_SIZE = 1024;
-/** Time that steps 2 and 3 wait for a leader, in milliseconds. Meanwhile, outputs get ahead of committed offsets. */
+/**
+ * Time that steps 2 and 3 wait for a leader, in milliseconds. It is short, because during the wait consumers produce
+ * output that the captured committed offsets do not reflect.
+ */
 const LATER_STEP_MS = 1000;
 /** Backoff before a leader is queried again. */
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
@@ -84,8 +89,11 @@ export class Survey {
   }
 
   /**
-   * Runs steps 2 and 3. ⛔ M1: committed offsets must be captured before outputs. Otherwise `invoices` is surveyed, a
-   * consumer writes an invoice and commits its order, and `$offsets` is surveyed. The restore would lose that invoice.
+   * Runs steps 2 and 3. ⛔ M1. Committed offsets must be captured before the topics that consumers write to. Otherwise:
+   *
+   * 1. The topic `invoices` is surveyed.
+   * 2. A consumer of `orders` writes an invoice, and commits the order's offset.
+   * 3. `$offsets` is surveyed. After a restore, the order counts as processed, but its invoice is missing.
    */
   async querySecondPass(): Promise<void> {
     await this.#confirm();
@@ -148,7 +156,10 @@ export class Survey {
     }
   }
 
-  /** Refreshes metadata. ⛔ M2. Otherwise a deposed leader could report 900 after its successor has acknowledged 950. */
+  /**
+   * Refreshes metadata. ⛔ M2. Otherwise a deposed leader could report end offset 900 after its successor has
+   * acknowledged offset 950.
+   */
   #confirm(): Promise<void> {
     return this.#context.metadata.refresh();
   }
@@ -190,11 +201,11 @@ export class Survey {
   }
 
   async #queryLeaders(
-    asked: readonly { partition: Surveyed; open: SegmentInfo }[],
+    requested: readonly { partition: Surveyed; open: SegmentInfo }[],
   ): Promise<Map<SegmentInfo, PartitionEnd>> {
     const { call, clock, isLive } = this.#context;
     const ends = new Map<SegmentInfo, PartitionEnd>();
-    const byLeader = Map.groupBy(asked, ({ open }) => open.leader);
+    const byLeader = Map.groupBy(requested, ({ open }) => open.leader);
     await Promise.all([...byLeader].map(async ([node, led]) => {
       for (let at = 0; at < led.length && isLive(node); at += QUERY_BATCH_SIZE) {
         if (at > 0) await clock.turns.next("background");

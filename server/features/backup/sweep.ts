@@ -7,6 +7,9 @@
  * cannot each rely on an object that the other deletes. A shared object is also replaced by its own reduced copy
  * (`tail_erasure.ts`). A listing that omits the newest objects only makes a sweep delete less.
  *
+ * Rules 7, 8, 12, M5 and M6 are defined in docs/internals/backup.md. Rule F3 is defined in
+ * docs/internals/tiered-storage.md.
+ *
  * @module
  */
 
@@ -104,7 +107,7 @@ export class Sweeper {
     this.#scan = new ScanStore(context, parts.signal);
     this.#context = { ...context, store: this.#scan.store };
     this.#parts = parts;
-    this.#deletions = new Deletions(context.store, () => this.#mustGoOn());
+    this.#deletions = new Deletions(context.store, () => this.#throwIfCancelled());
     this.#job = context.jobs.register({
       name: "bucket-sweep",
       impact: "expired and deleted data remains in the bucket",
@@ -171,7 +174,7 @@ export class Sweeper {
   async #mayDelete(): Promise<boolean> {
     const { folder, store } = this.#context;
     // ⛔ Rule 12. An object that has expired for this cluster may be the only copy of another cluster's segment.
-    await this.#parts.claims.mustOwnFolder();
+    await this.#parts.claims.requireFolderOwnership();
     return await store.delete(sweepObjectName(folder, 0)).then(() => true, (error) => {
       if (isObjectStoreError(error, "denied")) return false;
       throw error;
@@ -221,7 +224,8 @@ export class Sweeper {
     { bytes, timeMs }: { bytes: number; timeMs: number },
   ): boolean {
     const { keepMs, pieceBytes, sweepEveryMs } = this.#context;
-    // Skipping keeps the shared objects for another interval. If a chunk expired meanwhile, each would need a copy.
+    // Skipping the consolidation retains the shared objects for another interval. With a short backup retention, some
+    // of their chunks would expire meanwhile, and each shared object would have to be rewritten.
     if (keepMs < 2 * sweepEveryMs || bytes < pieceBytes) return false;
     return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
@@ -257,7 +261,8 @@ export class Sweeper {
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
     const { folder, keepMs, cycleMsMax, store } = this.#context;
     const restorePoints = await listRestorePoints(store, folder);
-    // ⛔ M5. Any cycle that can still write a restore point started after this, as did the last use of its snapshot.
+    // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use of that cycle's
+    // snapshot was also after the limit.
     const limitMs = nowMs - Math.max(keepMs, cycleMsMax) - cycleMsMax;
     // Retain the restore point that `--at` selects for the oldest retained time.
     const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);
@@ -349,11 +354,11 @@ export class Sweeper {
       // ⛔ A copy that retains an obsolete chunk could collide with the name of another copy. See `reducedTailName`.
       if (areGone.includes(null)) {
         return onError(
-          new MalformedError(`${name} has chunks of a range whose manifest is unreadable`),
+          new MalformedError(`cannot erase chunks from ${name}: a segment manifest is unreadable`),
         );
       }
       const reduction = reducing.then(async () => {
-        await this.#mustGoOn();
+        await this.#throwIfCancelled();
         return await reduceTail(this.#context, { name, kept }).catch(onError);
       });
       reducing = reduction;
@@ -404,15 +409,15 @@ export class Sweeper {
   ): Promise<void> {
     // Flush after a failure too, so that a persistently failing object does not block the deletes before it.
     await forEachConcurrently(items, async (item) => {
-      await this.#mustGoOn();
+      await this.#throwIfCancelled();
       await visit(item);
     }, SCAN_LIMIT).finally(() => this.#deletions.flush());
   }
 
-  async #mustGoOn(): Promise<void> {
+  async #throwIfCancelled(): Promise<void> {
     this.#parts.signal.throwIfAborted();
     // A backup cycle may detect a conflict during the sweep.
-    await this.#parts.claims.mustHaveNoConflict();
+    await this.#parts.claims.requireNoConflict();
   }
 }
 

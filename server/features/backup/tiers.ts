@@ -3,6 +3,8 @@
  * runs the passes of `folding.ts`. After a restore, the Raft leader copies the old cluster's objects to the new folder.
  * Rehydration is part of repair (`cluster/repair`).
  *
+ * Rule 12 is defined in docs/internals/backup.md. Rule F6 is defined in docs/internals/tiered-storage.md.
+ *
  * @module
  */
 
@@ -34,12 +36,12 @@ import {
   type SegmentTarget,
   targetOf,
 } from "../../replication/mod.ts";
-import { mustFit } from "./bucket_reads.ts";
+import { validateObjectLength } from "./bucket_reads.ts";
 import { ReplacedObjectError } from "./data_object.ts";
 import { type Due, Folding, type FoldingParts, ReportedError } from "./folding.ts";
 import { manifestObjectOf, readRange } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
-import { checkedIndexOf, type CheckSource, isUnusable, mustBeReadable } from "./object_check.ts";
+import { checkedIndexOf, type CheckSource, isUnusable, requireReadable } from "./object_check.ts";
 
 /** Maximum number of segments that a job processes concurrently. */
 const RUNNING_MAX = 4;
@@ -108,7 +110,7 @@ export class Tiers {
       impact: "offloaded segments are not folded into manifests, so metadata keeps growing",
       find: () => folding.findFoldable(this.#folder),
       work: async (due: Due) => {
-        this.#mustOwnSharedFolder();
+        this.#requireOwnSharedFolder();
         await folding.fold(due, this.#folder);
       },
     }, {
@@ -189,35 +191,42 @@ export class Tiers {
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
     if (isOffloaded(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
-    this.#mustOwnSharedFolder();
+    this.#requireOwnSharedFolder();
     const name = segmentObjectName(folder, segmentIdOf(partition, segment));
     const { sha256 } = segment;
     const { digest } = await checkedIndexOf(this.#parts, { name, sha256 }).catch(async (error) => {
       if (needsUpload(error)) await this.#propose(MISSING, due);
       throw error;
     });
-    await this.#mustEqualReplicas(due, digest);
+    await this.#verifyAgainstReplicas(due, digest);
     // Check again, because the replica reads may have been slow.
     const lastCheckMs = clock.nowMs();
-    await mustBeReadable(this.#parts, name);
+    await requireReadable(this.#parts, name);
     if (clock.nowMs() - lastCheckMs > CHECK_AGE_MS_MAX) {
-      throw new ReportedError("the bucket responded too slowly");
+      throw new ReportedError(
+        `the bucket responded too slowly to verify the object (over ${CHECK_AGE_MS_MAX} ms)`,
+      );
     }
     await this.#propose({ kind: "offloadSegments", folder }, due);
     logger.log("debug", "offloaded a segment", { ...target });
   }
 
   /** Throws unless all nodes share the bucket and own its folder. Call it before an object becomes the only copy. */
-  #mustOwnSharedFolder(): void {
+  #requireOwnSharedFolder(): void {
     const { metadata, sharingProblem } = this.#parts;
-    // ⛔ Rule 12. The other cluster's sweep continues until its next cycle finds the folder closed.
-    if (metadata.state.backup.conflict !== null) throw new ReportedError("the backup has stopped");
+    // ⛔ Rule 12. During a conflict, the other cluster may delete objects until its next cycle finds the folder closed.
+    if (metadata.state.backup.conflict !== null) {
+      throw new ReportedError("the backup has stopped because another cluster uses its folder");
+    }
     const problem = sharingProblem();
     if (problem !== null) throw new ReportedError(problem);
   }
 
-  /** ⛔ Compares the object with two replicas if possible, because one may be the uploader's, which always matches. */
-  async #mustEqualReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
+  /**
+   * ⛔ Compares the object with two replicas if possible. One replica is not enough, because the object may have been
+   * uploaded from it and would then always match.
+   */
+  async #verifyAgainstReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
     const { digest: digestAt, isLive } = this.#parts;
     const live = segment.replicas.filter(isLive), needed = Math.max(1, Math.min(2, live.length));
     let equal = 0;
@@ -298,7 +307,7 @@ export class Tiers {
     for (const segment of (await readRange(this.#parts, folded, own)).all()) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
-      // Continue after a lost object, so that the others still leave a folder that may be deleted.
+      // Continue after a lost object, so that the other objects are still copied before the old folder is deleted.
       await this.#copySegment({ partition, segment }, own).catch((error) => {
         if (!isUnusable(error)) throw error;
         failures.push(error);
@@ -317,7 +326,7 @@ export class Tiers {
     const id = segmentIdOf(partition, segment), name = segmentObjectName(own, id);
     const { sha256, stored } = segment;
     await this.#copyObject(segmentObjectName(stored!, id), name);
-    mustFit((await checkedIndexOf(this.#parts, { name, sha256 })).digest, segment);
+    validateObjectLength((await checkedIndexOf(this.#parts, { name, sha256 })).digest, segment);
   }
 
   async #copyObject(from: string, to: string): Promise<void> {

@@ -39,7 +39,7 @@ import { checkedIndexOf, type CheckOptions, isUnusable } from "./object_check.ts
 
 /** Size of one read on the main thread, in bytes. Verifying and copying it takes about 0.1 ms. */
 const READ_BYTES = 256 * 1024;
-/** Maximum delay that reads may catch up on after waiting for the bucket, in milliseconds. */
+/** Maximum time by which reads may fall behind the rate limit and still catch up, in milliseconds. */
 const CATCH_UP_MS = 1000;
 
 /** Produces an object, and sets `fingerprint` after its last byte. It can be called repeatedly. */
@@ -237,7 +237,7 @@ export class Uploader {
     return { records: await bounded.readAt(position, { maxBytes }) };
   }
 
-  /** Charges bytes to the rate limit, and returns the time at which they are paid off. */
+  /** Charges bytes to the rate limit, and returns the time at which the next read may start. */
   #charge({ bytesPerSecond, key }: UploadJob["rateLimit"], lengthBytes: number): number {
     const nowMs = this.#context.clock.nowMs();
     const beforeMs = this.#dueMs.get(key) ?? -Infinity;

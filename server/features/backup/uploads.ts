@@ -2,6 +2,8 @@
  * Schedules uploads for the planner. It assigns log ranges to nodes, groups small ranges into shared objects, and
  * retries on another replica after a failure. It also uploads each sealed segment and records that in metadata.
  *
+ * Rule 12 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 

@@ -6,6 +6,8 @@
  * (`inspection.ts`). Corruption is recorded in metadata, so `check` fails on every node and after a restart. Only a
  * successful verification of a later restore point clears it.
  *
+ * Rule 13 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 

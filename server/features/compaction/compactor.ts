@@ -90,7 +90,10 @@ export interface CompactorParts extends
 
 /** The queue operations that compaction needs, because queue state is stored in the segments that it rewrites. */
 export interface CompactionQueues {
-  /** Copies the queue snapshot, and the delay lists up to `lastSegment`, to the open segment. Resolves on commit. */
+  /**
+   * Copies the queue snapshot to the open segment, together with the delay lists (the indexes of delayed messages) in
+   * the segments up to `lastSegment`. Resolves on commit.
+   */
   carryLists(partition: string, lastSegment: number): Promise<void>;
   /** See `StatePlanView.liveBytes`. */
   liveBytesOf(partition: string): number | null;
@@ -145,7 +148,7 @@ export class Compactor {
         () => this.#plans.values().reduce((sum, plan) => sum + plan.dirtyBytes, 0),
       ),
       walrus_compaction_blocked_partitions: gauge(
-        "Partitions whose compaction is blocked, up to 20. `walrus cli check` shows the reasons.",
+        "Partitions whose compaction is blocked. Capped at 20. `walrus cli check` shows the reasons.",
         () => this.report.waiting.length,
       ),
     }),
@@ -380,7 +383,9 @@ export class Compactor {
     });
     const records = { bytes, firstOffset: firstOffset! };
     this.#release = release;
-    if (count === 0) throw new UnavailableError(`offset ${from} is not stable yet`);
+    if (count === 0) {
+      throw new UnavailableError(`offset ${from} is not below the last stable offset yet`);
+    }
     this.#totals.readBytes += bytes.length;
     this.#lastRead = { startMs, bytes: Math.max(bytes.length, CHARGED_BYTES_MIN) };
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
@@ -423,7 +428,7 @@ const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
 const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
 
 /** @throws {UnavailableError} if the node has too little free disk space to continue compacting. */
-export function mustHaveSpaceToCompact(
+export function requireSpaceToCompact(
   partition: string,
   { freeBytes, nodeId }: { nodeId: number; freeBytes: number },
 ): void {

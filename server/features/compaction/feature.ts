@@ -12,7 +12,7 @@ import {
   type CompactionReport,
   Compactor,
   type CompactorParts,
-  mustHaveSpaceToCompact,
+  requireSpaceToCompact,
 } from "./compactor.ts";
 
 /** The compaction feature. */
@@ -32,7 +32,7 @@ export function compactionFeature(
   const { config, measure, memory, metadata, nodeId, settings } = context;
   const mustHaveCapacity = async (partition: string) => {
     const freeBytes = (await measure())?.freeBytes ?? Infinity;
-    mustHaveSpaceToCompact(partition, { nodeId, freeBytes });
+    requireSpaceToCompact(partition, { nodeId, freeBytes });
   };
   const parts = {
     ...context,
@@ -53,7 +53,8 @@ export function compactionFeature(
       return settings.get("compactionBytesPerSecond");
     },
   });
-  // Neither a setting nor a bucket outage may block this one: each new coordinator would have more to load.
+  // Neither a setting nor a bucket outage may block compaction of the offsets topic. The topic would grow, and each new
+  // coordinator would take longer to load it.
   const offsets = new Compactor({
     ...parts,
     jobName: "offset-compaction",
@@ -67,7 +68,7 @@ export function compactionFeature(
     metrics: topics.metrics,
     start() {
       topics.start();
-      // This one starts only when the offsets topic exists, so an idle node has no timer for it.
+      // This compactor starts only when the offsets topic exists, so an idle node has no timer for it.
       offsets.partitionChanged(INTERNAL_OFFSETS_TOPIC);
     },
     metadataChanged(change) {

@@ -77,10 +77,14 @@ export class NewLog {
     const { link, nodeId } = this.#parts;
     await this.#copy();
     const own = await link.digest(nodeId, this.#target);
-    if (own.length !== this.#log.endPosition) throw new Error("the compacted segment was deleted");
+    if (own.length !== this.#log.endPosition) {
+      throw new Error("the compacted segment was deleted while it was being written");
+    }
     await this.#callOthers(async (node) => {
       const copy = await link.digest(node, this.#target);
-      if (!isSameDigest(own, copy)) throw new Error("digest mismatch");
+      if (!isSameDigest(own, copy)) {
+        throw new Error("digest mismatch between the copy and its source");
+      }
     });
     return [nodeId, ...this.#others];
   }
@@ -93,16 +97,16 @@ export class NewLog {
   }
 
   /** Calls each other replica, and drops those that fail. Repair restores the replication factor later. */
-  async #callOthers(ask: (node: number) => Promise<void>): Promise<void> {
-    const answers = await Promise.all(
+  async #callOthers(query: (node: number) => Promise<void>): Promise<void> {
+    const succeeded = await Promise.all(
       this.#others.map((node) =>
-        ask(node).then(() => [node], (error) => {
+        query(node).then(() => [node], (error) => {
           this.#failure = `failed to copy the compacted segment to node ${node}: ${error.message}`;
           return [];
         })
       ),
     );
-    this.#others = answers.flat();
+    this.#others = succeeded.flat();
     if (1 + this.#others.length < this.#copiesNeeded) throw new UnavailableError(this.#failure);
   }
 }

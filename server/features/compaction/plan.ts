@@ -1,6 +1,8 @@
 /**
  * Decides whether to compact a partition, up to which offset, and which segments to merge. Pure.
  *
+ * Rule B1 is defined in docs/internals/compaction.md.
+ *
  * @module
  */
 
@@ -146,7 +148,8 @@ function readableEndOf(partition: PartitionInfo, view: PlanView, endMax: number)
 export function cleanableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
   const { highWatermark, lastStableOffset } = view, lastOffset = lastStableOffset - 1;
   const readBefore = readableEndOf(partition, view, endMax);
-  // Before an open transaction, the last offset may be an aborted record, which cannot be kept. Skip its segment.
+  // If a transaction is open, the last readable offset may be an aborted record. Compaction would turn it into a gap,
+  // so exclude its segment.
   return Math.min(readBefore, lastStableOffset < highWatermark ? lastOffset : lastStableOffset);
 }
 
@@ -169,7 +172,8 @@ export function mayJoin(
   if (segments.length >= JOINED_MAX || isHole(next)) return false;
   if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
-  // A merged segment has the seal time of its last input. Merging newer ones in each run would defeat retention.
+  // A merged segment has the seal time of its last input. If each run merged in newer segments, the old messages would
+  // never expire.
   const { ms } = retentionOf(partition.topic);
   const periodOf = ({ sealedMs }: SegmentInfo) => ms === null ? 0 : Math.floor(2 * sealedMs / ms);
   return periodOf(segments[0]!) === periodOf(next);

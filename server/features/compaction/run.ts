@@ -2,6 +2,8 @@
  * One compaction run for one partition. It indexes the keys of the dirty section, and then replaces the segments oldest
  * first. A run can stop at any point, because each swap leaves the partition consistent.
  *
+ * Rule B2 is defined in docs/internals/compaction.md. Rule Q13 is defined in docs/internals/queue-rules.md.
+ *
  * @module
  */
 
@@ -42,7 +44,7 @@ export interface RunParts extends NewLogParts {
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
   /** Copies the producer and queue state to the open segment. */
   carryOver: () => Promise<void>;
-  /** Resolves when no queue uses a delay list in the segments up to `lastSegment`. */
+  /** Resolves when no queue uses a delay list (an index of delayed messages) in the segments up to `lastSegment`. */
   carryLists: (lastSegment: number) => Promise<void>;
   /** Seals the open segment. */
   seal: () => Promise<void>;
@@ -164,7 +166,7 @@ export class CompactionRun {
   /** Cleans the first segment, merging the following ones if possible. Returns the number of segments processed. */
   async #cleanFirst(segments: readonly SegmentInfo[]): Promise<number> {
     const [first, second] = segments as [SegmentInfo, SegmentInfo?];
-    // Keep a hole as it is, so that consumers are still notified of the data loss.
+    // Keep a hole (a range lost in a restore) as it is, so that consumers are still notified of the data loss.
     if (isHole(first)) return 1;
     const partition = this.#partition;
     const { topic } = partition;
@@ -201,7 +203,7 @@ export class CompactionRun {
     if (segment.stateBytes !== undefined && segment.count! > 0) return false;
     let keyless = 0;
     for await (const cleaned of this.#cleaned(segment, EMPTY_LOG)) {
-      // In an already compacted segment, these are only gap records, which need no rewrite.
+      // In an already compacted segment, `hasMarks` only indicates gap records, which need no rewrite.
       if (cleaned.hasLost || (cleaned.hasMarks && segment.generation === 0)) return false;
       keyless += cleaned.keyless;
     }
@@ -216,7 +218,9 @@ export class CompactionRun {
     const joinsBatches = isInternal(this.#partition.name);
     for (let offset = segment.baseOffset; offset < endOf(segment);) {
       const records = await read({ offset, end: endOf(segment) });
-      if (records.firstOffset !== offset) throw new Error(`the log changed at offset ${offset}`);
+      if (records.firstOffset !== offset) {
+        throw new Error(`the log changed at offset ${offset} during compaction`);
+      }
       const cleaned = await cleaner.clean({
         ...records,
         end,
@@ -240,7 +244,8 @@ export class CompactionRun {
     const { baseOffset, number: segment } = joined[0]!;
     const { count } = log, timestampMsMax = end.timestampMs;
     const header = { ...this.#names, segment, baseOffset, count, length: count, timestampMsMax };
-    // ⛔ B2. Upload before the swap. Restore points use only the latest generation, and would otherwise end here.
+    // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a segment, so without its
+    // object they would have to end before this segment.
     const object = await this.#parts.upload({ header, replicas });
     await this.#parts.metadata.propose({
       kind: "replaceSegments",

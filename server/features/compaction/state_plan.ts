@@ -2,6 +2,8 @@
  * Plans a run that removes obsolete queue state from sealed segments and keeps all committed messages. It applies to
  * any topic, regardless of its cleanup policy (docs/internals/queues.md). Pure.
  *
+ * Rule QS3 is defined in docs/internals/queue-rules.md.
+ *
  * @module
  */
 

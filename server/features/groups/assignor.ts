@@ -1,6 +1,6 @@
 /**
  * Assigns the partitions of topics to the members of a group. The assignment is sticky: members keep their partitions
- * as long as it stays balanced.
+ * as long as the assignment stays balanced.
  *
  * @module
  */

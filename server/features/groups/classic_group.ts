@@ -53,7 +53,7 @@ export interface Protocol {
 /** The buffer that a request occupies until its response is sent. The group copies any data that it retains. */
 export interface HeldRequest {
   readonly bytes: number;
-  /** Called once the bytes are charged to the memory share of the group's owner. */
+  /** Called once the bytes are charged to the memory quota of the group's owner. */
   readonly onCounted: () => void;
 }
 
@@ -136,7 +136,7 @@ export class ClassicGroup implements Group {
   readonly #current: RebalanceResult;
   /** Deadline of the current rebalance phase. */
   #phaseEndsMs = Infinity;
-  /** The initial rebalance delay, if one is in progress: the time left, and whether a member joined in this wait. */
+  /** State of the initial rebalance delay, if any: the time left, and whether a member joined since the last check. */
   #initial: { leftMs: number; hasNew: boolean } | null = null;
   /** The generation whose assignment is being persisted, or -1. */
   #savingGeneration = -1;
@@ -187,7 +187,7 @@ export class ClassicGroup implements Group {
     return new Set(members.flatMap((member) => subscribedTopics(this.#metadataOf(member))));
   }
 
-  get hasWaiting(): boolean {
+  get hasPendingRequests(): boolean {
     return [...this.#members.values()].some(isWaiting);
   }
 
@@ -238,18 +238,18 @@ export class ClassicGroup implements Group {
       const text = `invalid session timeout ${sessionTimeoutMs} ms: expected ${min} to ${max} ms`;
       throw new GroupError("invalidSessionTimeout", text);
     }
-    this.#mustHaveCommonProtocol(request);
+    this.#validateProtocols(request);
     const replaced = this.#members.withInstanceId(instanceId);
     if (memberId === "" && replaced !== undefined) {
       this.#replace(replaced, request, { reply, nowMs });
     } else if (memberId === "" && instanceId === null && request.supportsMemberIdRequired) {
-      this.#mustHaveCapacity(request);
+      this.#requireCapacity(request);
       const id = this.#newId(request);
       this.#issuedMemberIds.set(id, nowMs + sessionTimeoutMs);
       const text = "a member id is required: rejoin with the assigned id";
       throw new GroupError("memberIdRequired", text, { memberId: id });
     } else if (memberId === "" || this.#issuedMemberIds.has(memberId)) {
-      this.#mustHaveCapacity(request);
+      this.#requireCapacity(request);
       this.#issuedMemberIds.delete(memberId);
       const id = memberId === "" ? this.#newId(request) : memberId;
       this.#add(memberFrom(request, { id, nowMs }), reply, nowMs);
@@ -260,14 +260,14 @@ export class ClassicGroup implements Group {
 
   /** Handles SyncGroup. The leader's request contains the assignments of all members. */
   sync(request: SyncRequest, reply: Reply<Synced>, nowMs: number): void {
-    const member = this.#mustFindIn(request);
+    const member = this.#requireMember(request);
     const { protocol, protocolType } = request;
     if (
       (protocolType !== null && protocolType !== this.#current.protocolType) ||
       (protocol !== null && protocol !== this.#current.protocol)
     ) {
-      const text = `group ${this.id} uses protocol ${this.#current.protocol} ` +
-        `with protocol type ${this.#current.protocolType}`;
+      const text = `inconsistent protocol ${protocol} of type ${protocolType}: group ${this.id} ` +
+        `uses protocol ${this.#current.protocol} of type ${this.#current.protocolType}`;
       throw new GroupError("inconsistentProtocol", text);
     }
     if (this.#state === "joining") throw rebalancing();
@@ -283,26 +283,26 @@ export class ClassicGroup implements Group {
 
   /** Renews the member's session. @throws {GroupError} if the member is unknown or must rejoin. */
   heartbeat(request: MemberOfGeneration, nowMs: number): void {
-    const member = this.#mustFindIn(request);
+    const member = this.#requireMember(request);
     member.expiresMs = nowMs + member.sessionTimeoutMs;
     if (this.#state === "joining") throw rebalancing();
   }
 
   leave(identity: MemberIdentity, nowMs: number): void {
     if (this.#issuedMemberIds.delete(identity.memberId)) return this.#maybeEndJoining(nowMs);
-    const member = this.#members.mustFindLeaving(identity);
+    const member = this.#members.requireLeavingMember(identity);
     this.#removeAll((each) => each === member, nowMs);
   }
 
-  mustAllowCommit(request: MemberOfGeneration, nowMs: number): void {
+  validateCommit(request: MemberOfGeneration, nowMs: number): void {
     if (request.generation < 0 && this.#state === "empty") return;
-    const member = this.#mustFindIn(request);
+    const member = this.#requireMember(request);
     member.expiresMs = nowMs + member.sessionTimeoutMs;
     if (this.#state === "syncing") throw rebalancing();
   }
 
   /** Checks nothing: in the classic protocol, the assignment is opaque to the coordinator. */
-  mustOwn(): void {}
+  validateOwnership(): void {}
 
   /** Checks nothing: the classic protocol doesn't validate membership when offsets are fetched. */
   mustBeMember(): void {}
@@ -329,7 +329,7 @@ export class ClassicGroup implements Group {
     this.#removeAll(({ isSyncPending }) => isSyncPending, nowMs);
   }
 
-  /** Delays the first rebalance, so that members that start together need only one. */
+  /** Delays the first rebalance, so that members that start at about the same time join in a single rebalance. */
   #startInitialDelay(nowMs: number): void {
     const initial = this.#initial!;
     const delayMs = Math.min(this.#parts.initialDelayMs(), initial.leftMs);
@@ -356,8 +356,8 @@ export class ClassicGroup implements Group {
     request: JoinRequest,
     { reply, nowMs }: { reply: Reply<Joined>; nowMs: number },
   ): void {
-    this.#mustHaveCapacity(request, old);
-    const text = `fenced by a newer member with instance id ${old.instanceId}`;
+    this.#requireCapacity(request, old);
+    const text = `member ${old.id} was fenced by a newer member with instance id ${old.instanceId}`;
     rejectPending(old, new GroupError("fencedInstance", text));
     const member = memberFrom(request, { id: this.#newId(request), nowMs });
     member.assignment = old.assignment;
@@ -371,8 +371,8 @@ export class ClassicGroup implements Group {
     this.#parts.save(this.record, (_, error) => {
       if (error !== null) return reply(unsaved(error));
       const joined = this.#joinedOf(member);
-      // An older client that is the leader would compute an assignment, which a stable group ignores. To prevent that,
-      // the response names the previous leader.
+      // If an older client learned that it is the leader, it would compute an assignment, which a stable group ignores.
+      // To prevent that, the response names the previous member id as the leader.
       reply(
         request.canSkipAssignment
           ? { ...joined, skipAssignment: this.#current.leader === member.id }
@@ -386,7 +386,7 @@ export class ClassicGroup implements Group {
     request: JoinRequest,
     { reply, nowMs }: { reply: Reply<Joined>; nowMs: number },
   ): void {
-    this.#mustHaveCapacity(request, member);
+    this.#requireCapacity(request, member);
     const isSame = haveSameProtocols(member.protocols, request.protocols);
     member.protocols = copied(request.protocols);
     member.sessionTimeoutMs = request.sessionTimeoutMs;
@@ -519,7 +519,7 @@ export class ClassicGroup implements Group {
     this.#members.remove(member);
   }
 
-  #mustFindIn(request: MemberOfGeneration): Member {
+  #requireMember(request: MemberOfGeneration): Member {
     const member = this.#members.mustFind(request);
     if (request.generation === this.#current.generation) return member;
     const text =
@@ -528,14 +528,18 @@ export class ClassicGroup implements Group {
   }
 
   /** Checks the group's size limits. `member` is the existing member, if any: its metadata may grow on a rejoin. */
-  #mustHaveCapacity({ protocols }: JoinRequest, member?: Member): void {
+  #requireCapacity({ protocols }: JoinRequest, member?: Member): void {
     const members = member === undefined ? this.#members.size + this.#issuedMemberIds.size : 0;
     const others = this.#lengthBytes - (member === undefined ? 0 : lengthOf(member.protocols));
-    const isWithinLimits = protocols.length <= PROTOCOLS_MAX &&
-      others + lengthOf(protocols) <= GROUP_BYTES_MAX;
-    if (!isWithinLimits || members >= MEMBERS_MAX) {
-      const text = `group ${this.id} has reached its limit on members or member metadata`;
-      throw new GroupError("full", text);
+    const limit = members >= MEMBERS_MAX
+      ? `${MEMBERS_MAX} members`
+      : protocols.length > PROTOCOLS_MAX
+      ? `${PROTOCOLS_MAX} assignment protocols per member`
+      : others + lengthOf(protocols) > GROUP_BYTES_MAX
+      ? `${GROUP_BYTES_MAX} bytes of member metadata`
+      : null;
+    if (limit !== null) {
+      throw new GroupError("full", `group ${this.id} would exceed its limit of ${limit}`);
     }
     const count = this.#members.size + this.#issuedMemberIds.size + 1;
     this.#parts.onResize(others + lengthOf(protocols) + count * MEMBER_BYTES);
@@ -548,7 +552,7 @@ export class ClassicGroup implements Group {
   }
 
   /** Checks that the joining member has the group's protocol type and a protocol that all members support. */
-  #mustHaveCommonProtocol({ protocolType, protocols }: JoinRequest): void {
+  #validateProtocols({ protocolType, protocols }: JoinRequest): void {
     const hasMembers = this.#members.size > 0;
     const isOfType = protocolType !== "" &&
       (!hasMembers || protocolType === this.#current.protocolType);
@@ -638,7 +642,7 @@ function memberFrom(
   };
 }
 
-/** Whether the member has a pending request. It can't send heartbeats then, so its session doesn't expire. */
+/** Whether the member has a pending request. A waiting member can't send heartbeats, so its session doesn't expire. */
 function isWaiting({ joining, syncing }: Member): boolean {
   return joining !== null || syncing !== null;
 }

@@ -125,7 +125,7 @@ class Scene {
   /** Returns the error for a member's offset commit, or "" if it is allowed. */
   commit({ generation, memberId }: { generation: number; memberId: string }): string {
     try {
-      this.group.mustAllowCommit({ generation, memberId, instanceId: null }, this.nowMs);
+      this.group.validateCommit({ generation, memberId, instanceId: null }, this.nowMs);
       return "";
     } catch (error) {
       return (error as GroupError).problem;

@@ -10,7 +10,7 @@
  * ⛔ A partition has at most one owner, and only the owner commits offsets for it. So a member receives a partition only
  * after the change of ownership is durable, because the next coordinator must enforce it, too.
  *
- * Clients other than Kafka's use the same protocol.
+ * Clients that don't use Kafka's wire protocol follow the same steps.
  *
  * @module
  */
@@ -226,7 +226,7 @@ export class ConsumerGroup implements Group {
     return this.#epoch;
   }
 
-  get hasWaiting(): boolean {
+  get hasPendingRequests(): boolean {
     return this.#waiting.length > 0;
   }
 
@@ -293,7 +293,7 @@ export class ConsumerGroup implements Group {
 
   /** Handles a heartbeat, which may also join or leave the group. Responds once the resulting state is durable. */
   heartbeat(request: ConsumerHeartbeat, reply: Reply<HeartbeatResult>, nowMs: number): void {
-    mustBeValid(request);
+    validateHeartbeat(request);
     const { epoch } = request;
     if (epoch < JOIN_EPOCH) {
       const member = this.#members.mustFind(request);
@@ -315,11 +315,11 @@ export class ConsumerGroup implements Group {
   }
 
   leave(identity: MemberIdentity, nowMs: number): void {
-    const member = this.#members.mustFindLeaving(identity);
+    const member = this.#members.requireLeavingMember(identity);
     this.#removeAll((each) => each === member, nowMs);
   }
 
-  mustAllowCommit({ generation, ...identity }: MemberOfGeneration, nowMs: number): void {
+  validateCommit({ generation, ...identity }: MemberOfGeneration, nowMs: number): void {
     if (generation < 0 && this.isUnused) return;
     const member = this.#members.mustFind(identity);
     if (generation < 0 || generation > this.#epoch) throw this.#stale(member, generation);
@@ -327,12 +327,13 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * ⛔ A member may commit for a partition only if it has owned it continuously since the epoch in the request. The
-   * partition may have moved to another member and back. In its current epoch it may also commit unowned partitions.
+   * ⛔ A member may commit for a partition only if it has owned the partition continuously since the request's epoch,
+   * because the partition may have moved to another member and back. With its current epoch, a member may also commit
+   * for partitions that have no owner.
    *
    * @throws {GroupError}
    */
-  mustOwn({ generation, memberId }: MemberOfGeneration, partition: PartitionId): void {
+  validateOwnership({ generation, memberId }: MemberOfGeneration, partition: PartitionId): void {
     const member = this.#members.get(memberId);
     if (member === undefined) return; // the group is empty
     const since = member.partitions.get(partition);
@@ -376,7 +377,7 @@ export class ConsumerGroup implements Group {
       known.lastSent = null;
       return known;
     }
-    this.#mustHaveCapacity({ topics: request.topics ?? [], pattern: request.pattern ?? "" });
+    this.#requireCapacity({ topics: request.topics ?? [], pattern: request.pattern ?? "" });
     const member = memberFrom({ ...request, memberId: id });
     this.#put(member);
     this.#isUnsaved = this.#wasUsed = true;
@@ -406,7 +407,8 @@ export class ConsumerGroup implements Group {
 
   /**
    * Validates the epoch, and returns whether the member received the last response. A lost response is sent again.
-   * ⛔ In that case the request may omit partitions that the member never learned about. They must not count as revoked.
+   * ⛔ After a lost response, the request may omit partitions that the member never learned about. Those partitions must
+   * not count as revoked.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
@@ -417,7 +419,7 @@ export class ConsumerGroup implements Group {
       if (!isLost) throw this.#fenced(member, epoch);
       return false;
     }
-    // The previous coordinator may have sent a newer epoch. It persisted epochs only with changes of ownership.
+    // Accept a newer epoch from the previous coordinator, which persisted epochs only when partition ownership changed.
     member.epoch = epoch;
     return true;
   }
@@ -430,20 +432,21 @@ export class ConsumerGroup implements Group {
     const { assignor, subscription } = member;
     const topics = request.topics ?? subscription.topics;
     const pattern = request.pattern ?? subscription.pattern;
-    const isOther = pattern !== subscription.pattern || !haveSameItems(topics, subscription.topics);
-    if (isOther) this.#mustHaveCapacity({ topics, pattern }, member);
+    const isNewSubscription = pattern !== subscription.pattern ||
+      !haveSameItems(topics, subscription.topics);
+    if (isNewSubscription) this.#requireCapacity({ topics, pattern }, member);
     member.assignor = request.assignor ?? assignor;
-    const isChanged = isOther || member.assignor !== assignor;
+    const isChanged = isNewSubscription || member.assignor !== assignor;
     if (isChanged) {
       member.subscription = { topics: [...new Set(topics)].sort(), pattern };
       if (pattern !== "") this.#patterns.add(pattern);
       this.#isUnsaved = true;
     }
     const { isVisible = ALL } = request;
-    const canDescribeOthers = pattern !== "" && isVisible !== member.isVisible;
+    const hasAclChange = pattern !== "" && isVisible !== member.isVisible;
     member.isVisible = isVisible;
     const isOld = this.#topicsVersion !== this.#parts.topics.version;
-    if (isChanged || canDescribeOthers || member.epoch === JOIN_EPOCH || isOld) {
+    if (isChanged || hasAclChange || member.epoch === JOIN_EPOCH || isOld) {
       this.#isOutdated = true;
     }
   }
@@ -472,7 +475,10 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** ⛔ A restored member's ACLs are unknown until its next heartbeat. So it keeps its topics and matches no others. */
+  /**
+   * Returns a filter that matches only the topics in which the member owns partitions. ⛔ After a coordinator failover,
+   * a member's ACLs are unknown until its next heartbeat, so its pattern must not match any other topic.
+   */
   #ownedBy({ partitions }: Member): TopicFilter {
     const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));
     return (name) => ids.has(this.#parts.topics.find(name)?.id ?? "");
@@ -585,7 +591,7 @@ export class ConsumerGroup implements Group {
    * Checks the group's size limits. `member` is the subscriber, if it is already in the group. ⛔ All subscriptions are
    * written as one record. A record that exceeds the RPC size limit would block the offsets topic for all groups.
    */
-  #mustHaveCapacity(wanted: Subscription, member?: Member): void {
+  #requireCapacity(wanted: Subscription, member?: Member): void {
     let lengthChars = lengthOf(wanted);
     let members = 1;
     for (const other of this.#members.values()) {
@@ -594,21 +600,25 @@ export class ConsumerGroup implements Group {
       members++;
     }
     if (members > MEMBERS_MAX || lengthChars > GROUP_BYTES_MAX / 4) {
-      const text = `group ${this.id} has reached its limit on members or subscription size`;
+      const text = members > MEMBERS_MAX
+        ? `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`
+        : `the subscriptions of group ${this.id} exceed ${GROUP_BYTES_MAX / 4} characters`;
       throw new GroupError("full", text);
     }
     this.#parts.onResize(lengthChars + members * MEMBER_BYTES);
   }
 
-  #fenced({ epoch, id }: Member, named: number): GroupError {
-    const text = `member ${id} of group ${this.id} has epoch ${epoch}, not ${named}: ` +
+  #fenced({ epoch, id }: Member, requestEpoch: number): GroupError {
+    const text = `member ${id} of group ${this.id} has epoch ${epoch}, not ${requestEpoch}: ` +
       "rejoin the group";
     return new GroupError("fencedEpoch", text);
   }
 
-  #stale({ epoch, id }: Member, named: number): GroupError {
-    const text = `stale epoch ${named} for member ${id} of group ${this.id}: ` +
-      `its epoch is ${epoch}, or the partition was reassigned`;
+  #stale({ epoch, id }: Member, requestEpoch: number): GroupError {
+    const reason = requestEpoch === epoch
+      ? "the partition was reassigned"
+      : `the current member epoch is ${epoch}`;
+    const text = `stale epoch ${requestEpoch} for member ${id} of group ${this.id}: ${reason}`;
     return new GroupError("staleEpoch", text);
   }
 
@@ -660,7 +670,7 @@ function memberFrom(request: ConsumerHeartbeat): Member {
 }
 
 /** Validates a heartbeat by the same rules as Kafka. @throws {GroupError} */
-function mustBeValid(request: ConsumerHeartbeat): void {
+function validateHeartbeat(request: ConsumerHeartbeat): void {
   const { assignor, epoch, instanceId, memberId, owned, pattern, rebalanceTimeoutMs, topics } =
     request;
   const problem = epoch < STATIC_LEAVE_EPOCH

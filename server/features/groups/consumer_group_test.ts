@@ -155,8 +155,8 @@ class Scene {
       instanceId: null,
     };
     try {
-      this.group.mustAllowCommit(member, this.nowMs);
-      this.group.mustOwn(member, partitionId(LOGS, index));
+      this.group.validateCommit(member, this.nowMs);
+      this.group.validateOwnership(member, partitionId(LOGS, index));
       return "";
     } catch (error) {
       return (error as GroupError).problem;

@@ -53,7 +53,6 @@ import {
   type Reply,
 } from "./group.ts";
 import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
-import type { GroupCalls } from "./group_calls.ts";
 import { findUnused, GROUP_BYTES, GroupShares, type OffsetsToDelete } from "./group_shares.ts";
 import {
   type MembersReport,
@@ -74,7 +73,7 @@ export const NAME_CHARS_MAX = 1000;
 /** An empty group expires after seven days, as in Kafka. */
 const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
 const EXPIRY_CHECK_MS = 3600 * 1000;
-/** Target size of a `reportMembers` response, in characters of JSON. The group that reaches it is the last one. */
+/** Target size of a `reportMembers` response, in JSON characters. No more groups are added once it is reached. */
 const REPORTED_CHARS = 256 * 1024;
 /** Interval at which the coordinator checks its ownership while members have pending requests, in milliseconds. */
 const CHECK_MS = 1000;
@@ -97,18 +96,22 @@ export interface GroupCoordinatorParts {
   readonly storageQuotas: StorageQuotas;
   readonly initialDelayMs: () => number;
   readonly isLive: (node: number) => boolean;
-  /** See `Takeovers`. */
+  /** Waits for a leader failover of the partition, if one is in progress. See `Takeovers`. */
   readonly awaitSuccessor?: (partition: string) => Promise<void>;
   /** The node to advertise as coordinator while the real one can't be determined, otherwise `null`. */
   readonly assumedCoordinator: () => number | null;
-  /** Provides the topics for subscriptions, and the users for memory shares. */
+  /** Provides the topics for subscriptions, and the users for memory quotas. */
   readonly metadata: TopicSource & {
     readonly state: Pick<MetadataState, "format" | "queues" | "users">;
   };
   /** Creates the offsets topic if it doesn't exist. */
   readonly register: () => Promise<void>;
   /** Forwards a non-member's commit to the coordinator. */
-  readonly forwardCommits: GroupCalls["commitGroupOffsets"];
+  readonly forwardCommits: (
+    group: string,
+    commits: readonly OffsetCommit[],
+    owner: string,
+  ) => Promise<void>;
 }
 
 /** An element of the result of {@link GroupCoordinator.list}. */
@@ -119,9 +122,9 @@ export interface ListedGroup extends Pick<Group, "kind" | "protocolType" | "stat
 type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup;
 type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }>;
 
-interface Coordinated {
+interface LoadedGroup {
   readonly group: AnyGroup;
-  /** The user whose memory share the group is charged to. */
+  /** The user whose memory quota the group is charged to. */
   owner: string;
   /** The user whose storage quota pays for the group's state records: the sender of its last request. */
   quotaOwner: string;
@@ -134,13 +137,13 @@ interface Coordinated {
 }
 
 /**
- * Owns all groups while this node is the coordinator. The broker and {@link GroupCalls} call it. Calls fail with
+ * Owns all groups while this node is the coordinator. The broker and `GroupCalls` call it. Calls fail with
  * {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that segment of the offsets topic;
  * `null` accepts any.
  */
 export class GroupCoordinator {
   readonly #parts: GroupCoordinatorParts;
-  readonly #groups: Map<string, Coordinated> = new Map();
+  readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
   readonly #shares: GroupShares;
   /** The transaction coordinator shares `log` and `writer`. */
@@ -185,11 +188,11 @@ export class GroupCoordinator {
     throw new GroupError("unavailable", `the group coordinator, node ${leader}, is not available`);
   }
 
-  /** See {@link ClassicGroup.join}. A new group is charged to the memory share of `caller`. */
+  /** See {@link ClassicGroup.join}. A new group is charged to the memory quota of `caller`. */
   join(groupId: string, request: JoinRequest, caller: string = ""): Promise<Joined> {
     const { clientId, instanceId, memberId, protocols, protocolType } = request;
     const names = protocols.map(({ name }) => name);
-    mustBeValidNames(groupId, [clientId, instanceId ?? "", protocolType, ...names]);
+    validateNames(groupId, [clientId, instanceId ?? "", protocolType, ...names]);
     return this.#dispatch<"classic", Joined>(
       { groupId, kind: "classic", caller, mayCreate: memberId === "", held: request.held },
       (group, reply, nowMs) => group.join(request, reply, nowMs),
@@ -203,7 +206,7 @@ export class GroupCoordinator {
     caller: string = "",
   ): Promise<HeartbeatResult> {
     const { clientId, epoch, instanceId, memberId, pattern } = request;
-    mustBeValidNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
+    validateNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
     const known = this.#groups.get(groupId)?.group;
     const patterns = known?.kind === "consumer" ? known.patterns : [];
     await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns, caller);
@@ -219,7 +222,7 @@ export class GroupCoordinator {
     beat: ShareHeartbeat,
     caller: string = "",
   ): Promise<ShareHeartbeatResult> {
-    mustBeValidNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
+    validateNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
     return this.#dispatch<"share", ShareHeartbeatResult>(
       { groupId, kind: "share", caller, mayCreate: beat.epoch === JOIN_EPOCH },
       (group, reply, nowMs) => reply(group.heartbeat(beat, nowMs)),
@@ -237,7 +240,7 @@ export class GroupCoordinator {
   /** See {@link ClassicGroup.heartbeat}. */
   heartbeat(groupId: string, request: MemberOfGeneration): Promise<void> {
     return this.log.serve((nowMs) =>
-      mustBe("classic", this.#mustFind(groupId).group).heartbeat(request, nowMs)
+      requireKind("classic", this.#mustFind(groupId).group).heartbeat(request, nowMs)
     );
   }
 
@@ -275,7 +278,7 @@ export class GroupCoordinator {
 
   /**
    * Prepares a transactional offset commit. Returns a commit or an error per offset, and the group's owner. Checks that
-   * the owner's memory share has capacity for the commits.
+   * the owner's memory quota has capacity for the commits.
    */
   async prepareCommits(
     groupId: string,
@@ -302,7 +305,7 @@ export class GroupCoordinator {
     try {
       return this.#commitErrorsOf({ groupId, member }, commits, this.#parts.clock.nowMs());
     } catch (error) {
-      // The member has the current generation and is waiting for its assignment. Producers treat this error as fatal.
+      // Accept a member of the current generation that awaits its assignment: producers treat this error as fatal.
       if (error instanceof GroupError && error.problem === "rebalancing") return [];
       throw error;
     }
@@ -312,22 +315,18 @@ export class GroupCoordinator {
     groupId: string,
     offsets: readonly OffsetToCommit[],
   ): Promise<(OffsetCommit | Error)[]> {
-    mustBeValidNames(groupId);
+    validateNames(groupId);
     return commitsOf(offsets, { groupId, committedMs: this.#wallMs, routes: this.#parts.routes });
   }
 
-  /**
-   * Commits offsets atomically on behalf of a non-member.
-   *
-   * @throws {GroupError} if the group has members.
-   */
+  /** Commits offsets atomically on behalf of a non-member. @throws {GroupError} if the group has members. */
   async commitAsNonMember(
     segment: number | null,
     groupId: string,
     commits: readonly OffsetCommit[],
     caller: string,
   ): Promise<void> {
-    mustBeValidNames(groupId);
+    validateNames(groupId);
     const request = { groupId, member: NON_MEMBER, caller, segment };
     const [error = null] = await this.#commit(request, commits);
     if (error !== null) throw error;
@@ -369,10 +368,10 @@ export class GroupCoordinator {
     if (group !== undefined && isNonMember(member) && group.state !== "empty") {
       throw new GroupError("unknownMember", notEmptyMessage(this.#membersOf(group)));
     }
-    group?.mustAllowCommit(member, nowMs);
+    group?.validateCommit(member, nowMs);
     return commits.map(({ partition }) => {
       const known = this.#parts.routes.partitionNow(partition.name);
-      return errorOf(() => known && group?.mustOwn(member, this.#topics.idOf(known)));
+      return errorOf(() => known && group?.validateOwnership(member, this.#topics.idOf(known)));
     });
   }
 
@@ -381,7 +380,7 @@ export class GroupCoordinator {
     return this.log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
   }
 
-  /** Like `SegmentOwner.serve()`, but if the owner's memory share is full, evicts groups and retries `task`. */
+  /** Like `SegmentOwner.serve()`, but if the owner has reached its memory quota, evicts groups and retries `task`. */
   #serveWithEviction<T>(
     name: string,
     caller: string,
@@ -530,7 +529,7 @@ export class GroupCoordinator {
     await this.#expireUnused(await findUnused(clock, committedOffsets.table, isOld), { beforeMs });
   }
 
-  /** ⛔ Requires proof of deletion: a new topic may have committed offsets before it appears in local metadata. */
+  /** Deletes the offsets of deleted topics. ⛔ A topic that is only missing from local metadata may be new. */
   async #dropDeleted(): Promise<void> {
     const { committedOffsets: { table }, routes } = this.#parts;
     const left = table.partitions.values()
@@ -623,7 +622,7 @@ export class GroupCoordinator {
           const response = new Promise<T>((resolve, reject) => {
             const reply = (result: T | Error) =>
               result instanceof Error ? reject(result) : resolve(result);
-            request(mustBe(kind, coordinated.group), reply, nowMs);
+            request(requireKind(kind, coordinated.group), reply, nowMs);
           });
           this.#arm(coordinated);
           return response;
@@ -631,20 +630,20 @@ export class GroupCoordinator {
     );
   }
 
-  #mustFind(groupId: string): Coordinated {
+  #mustFind(groupId: string): LoadedGroup {
     const known = this.#groups.get(groupId);
     if (known !== undefined) return known;
     throw new GroupError("unknownMember", `group ${groupId} not found`);
   }
 
   /** Returns the group, creating it if necessary. An empty group is converted to the requested kind. */
-  #findOrCreate(groupId: string, kind: GroupKind, owner: string): Coordinated {
+  #findOrCreate(groupId: string, kind: GroupKind, owner: string): LoadedGroup {
     const known = this.#groups.get(groupId);
     if (known !== undefined) this.#shares.transfer(known, owner);
-    // A share group has no persisted state, so it can't replace a group that does.
+    // A share group has no persisted state, so it can't replace a group that has persisted state.
     const stays = known?.group.kind === kind || !known?.group.isUnused || kind === "share";
     if (known !== undefined && stays) return known;
-    if (known === undefined) this.#shares.mustHaveCapacity(owner, GROUP_BYTES);
+    if (known === undefined) this.#shares.requireCapacity(owner, GROUP_BYTES);
     const generation = known?.group.generation ?? 0;
     const parts = this.#partsOf(groupId);
     const group = kind === "share"
@@ -657,8 +656,8 @@ export class GroupCoordinator {
 
   #put(
     group: AnyGroup,
-    options: Pick<Coordinated, "bytes" | "owner" | "savedMs">,
-  ): Coordinated {
+    options: Pick<LoadedGroup, "bytes" | "owner" | "savedMs">,
+  ): LoadedGroup {
     this.#remove(group.id);
     this.#shares.add(options.owner, options.bytes);
     const quotaOwner = options.owner;
@@ -672,7 +671,7 @@ export class GroupCoordinator {
     const known = this.#groups.get(groupId);
     const bytes = GROUP_BYTES + memberBytes;
     if (known === undefined || known.bytes === bytes) return;
-    this.#shares.mustHaveCapacity(known.owner, bytes - known.bytes);
+    this.#shares.requireCapacity(known.owner, bytes - known.bytes);
     this.#shares.add(known.owner, bytes - known.bytes);
     known.bytes = bytes;
   }
@@ -729,14 +728,17 @@ export class GroupCoordinator {
   }
 
   /** Schedules the group's next tick. Heartbeats only postpone deadlines, so they don't need to call this. */
-  #arm(coordinated: Coordinated): void {
+  #arm(coordinated: LoadedGroup): void {
     const { clock } = this.#parts;
     const { group } = coordinated;
     if (this.#groups.get(group.id) !== coordinated) return;
     if (group.isNew) return this.#remove(group.id);
     if (group.isUnused) this.#resize(group.id, 0);
     const nowMs = clock.nowMs();
-    const dueMs = Math.min(group.deadlineMs, group.hasWaiting ? nowMs + CHECK_MS : Infinity);
+    const dueMs = Math.min(
+      group.deadlineMs,
+      group.hasPendingRequests ? nowMs + CHECK_MS : Infinity,
+    );
     if (coordinated.timerMs <= dueMs) return;
     coordinated.timer?.cancel();
     coordinated.timerMs = dueMs;
@@ -772,15 +774,15 @@ export function isNonMember({ generation, instanceId, memberId }: MemberOfGenera
 }
 
 /** Validates the length of the group id and of other client-supplied names. @throws {GroupError} */
-function mustBeValidNames(groupId: string, others: readonly string[] = []): void {
+function validateNames(groupId: string, others: readonly string[] = []): void {
   const long = [groupId, ...others].find(({ length }) => length > NAME_CHARS_MAX);
   if (long === undefined && groupId !== "") return;
-  const text = `invalid name length ${long?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
+  const text = `invalid id or name length ${long?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
   throw new GroupError("invalidGroup", text);
 }
 
 /** Returns the group if it is of the requested kind. @throws {GroupError} */
-function mustBe<Kind extends GroupKind>(kind: Kind, group: AnyGroup): GroupOf<Kind> {
+function requireKind<Kind extends GroupKind>(kind: Kind, group: AnyGroup): GroupOf<Kind> {
   if (group.kind === kind) return group as GroupOf<Kind>;
   if (kind === "share" || group.kind === "share") {
     const text = `${group.id} is a ${group.kind} group: use a different id for a ${kind} group`;

@@ -15,7 +15,7 @@ import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from
 export interface GroupFeatureCalls {
   readonly groups: GroupCoordinator;
   readonly committedOffsets: CommittedOffsets;
-  /** Resets the offsets of an empty group atomically. `owner` is the user whose fair share is charged. */
+  /** Resets the offsets of an empty group atomically. `owner` is the user whose memory quota is charged. */
   resetGroup(
     group: string,
     target: ResetTarget,

@@ -43,7 +43,7 @@ export type Reply<T> = (result: T | Error) => void;
 export interface GroupParts<Saved> {
   readonly groupId: string;
   readonly newId: () => string;
-  /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if the memory share is full. */
+  /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if that exceeds the quota. */
   readonly onResize: (bytes: number) => void;
   /** Persists the state, then calls `done` with the current time and the error, if any. */
   readonly save: (state: Saved, done: (nowMs: number, error: unknown) => void) => void;
@@ -60,7 +60,7 @@ export interface Group {
   /** The names of the topics that members subscribe to. */
   readonly topics: ReadonlySet<string>;
   /** Whether any member has a pending request. */
-  readonly hasWaiting: boolean;
+  readonly hasPendingRequests: boolean;
   /** Whether the group has no members and no pending members. */
   readonly isUnused: boolean;
   readonly memberCount: number;
@@ -75,9 +75,9 @@ export interface Group {
    *
    * @throws {GroupError}
    */
-  mustAllowCommit(member: MemberOfGeneration, nowMs: number): void;
+  validateCommit(member: MemberOfGeneration, nowMs: number): void;
   /** Checks that the member may commit for the partition, if the coordinator tracks ownership. @throws {GroupError} */
-  mustOwn(member: MemberOfGeneration, partition: PartitionId): void;
+  validateOwnership(member: MemberOfGeneration, partition: PartitionId): void;
   /** Checks that an offset fetch comes from a member with a current epoch, if the protocol requires it. */
   mustBeMember(member: MemberOfGeneration): void;
   /** Handles expired timeouts. */
@@ -136,7 +136,8 @@ export class GroupMembers<
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
     const known = this.withInstanceId(instanceId);
     if (known !== undefined && known.id !== memberId) {
-      const text = `instance id ${instanceId} now belongs to another member`;
+      const text = `member ${memberId} of group ${this.#groupId} was fenced: ` +
+        `instance id ${instanceId} now belongs to another member`;
       throw new GroupError("fencedInstance", text);
     }
     const member = this.get(memberId);
@@ -145,7 +146,7 @@ export class GroupMembers<
   }
 
   /** Like {@link mustFind}, for LeaveGroup, in which a static member may send only its instance id. */
-  mustFindLeaving({ instanceId, memberId }: MemberIdentity): Member {
+  requireLeavingMember({ instanceId, memberId }: MemberIdentity): Member {
     const id = memberId === "" ? this.withInstanceId(instanceId)?.id ?? "" : memberId;
     return this.mustFind({ memberId: id, instanceId });
   }

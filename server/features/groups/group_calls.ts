@@ -134,7 +134,7 @@ export class GroupCalls {
 
   /**
    * Atomically resets a group's offsets in one or all partitions of a topic: to the start, the end, an offset or a
-   * timestamp. Returns the changes, also for a dry run. A new group is charged to the memory share of `owner`.
+   * timestamp. Returns the changes, also for a dry run. A new group is charged to the memory quota of `owner`.
    *
    * @throws {GroupError} if the group has members.
    */
@@ -157,7 +157,7 @@ export class GroupCalls {
       LOOKUP_LIMIT,
     );
     const before = await committedOffsets.fetchOffsets(group, null);
-    // The offsets of a Kafka group expire after it becomes empty. A reset preserves that.
+    // Offsets that Kafka clients committed expire once the group is empty. Offsets that replace them must expire too.
     const isKafka = members !== undefined ||
       [...before.values()].some(({ commitMetadata }) => commitMetadata !== null);
     const committedMs = Math.max(0, Math.round(clock.wallMs()));

@@ -1,10 +1,12 @@
 /**
- * Memory accounting for groups and committed offsets. Each owner gets a fair share of the `groups` memory share of
- * `--memory`. When an owner's share is full, its least recently used empty groups are evicted with their offsets.
- * Requests are rejected only if there is nothing to evict.
+ * Memory quotas for groups and committed offsets. `--memory` reserves a budget for groups, and each user that owns
+ * groups gets a fair share of that budget. When a user has used up its share, its least recently used empty groups are
+ * evicted with their offsets. Requests are rejected only if there is nothing to evict.
  *
  * The offset table accounts for committed data. This module adds the groups in the coordinator's memory and the
  * writes in flight.
+ *
+ * Rule Y4 is defined in docs/internals/memory.md.
  *
  * @module
  */
@@ -27,7 +29,7 @@ import { GroupError } from "./group_error.ts";
  * garbage.
  */
 export const GROUP_BYTES = 9000;
-/** Request buffers up to this size are not charged, so a full share doesn't block rebalances. In bytes. */
+/** Request buffers up to this many bytes are not charged, so that an exhausted quota doesn't block rebalances. */
 const HELD_BYTES_FREE = 64 * 1024;
 /** Minimum fraction of an owner's usage to evict at once, because finding the oldest groups is expensive. */
 const EVICTED_FRACTION = 1 / 8;
@@ -66,7 +68,7 @@ export async function findUnused(
   return found;
 }
 
-/** The owner's memory share is full. */
+/** The group's owner has reached its memory quota. */
 export class GroupShareError extends GroupError {
   /** @param bytes The additional memory that the request needs. */
   constructor(readonly bytes: number, message: string) {
@@ -94,7 +96,7 @@ export interface GroupSharesParts {
 /** Charges group memory to its owners and evicts inactive groups. The group coordinator owns and calls it. */
 export class GroupShares {
   readonly #parts: GroupSharesParts;
-  /** Evictions in progress, by owner. One that found nothing stays in the map for {@link FULL_MS}. */
+  /** Evictions in progress, by owner. An eviction that freed nothing stays in the map for {@link FULL_MS}. */
   readonly #evictions: Map<string, Promise<boolean>> = new Map();
   readonly #evictionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
 
@@ -139,9 +141,9 @@ export class GroupShares {
   }
 
   /** @throws {GroupShareError} if the owner's share has no capacity for `bytes` more. */
-  mustHaveCapacity(owner: string, bytes: number): void {
+  requireCapacity(owner: string, bytes: number): void {
     const { shares } = this.#parts.committedOffsets.table;
-    // Groups without an owner predate ownership, and are not limited.
+    // Groups without an owner were created before owners were recorded, and have no quota.
     if (bytes <= 0 || owner === "" || this.#capacityFor(owner) >= bytes) return;
     const mib = (count: number) => `${Math.ceil(count / 1024 / 1024)} MiB`;
     throw new GroupShareError(
@@ -165,14 +167,14 @@ export class GroupShares {
     handle: () => Promise<T>,
   ): Promise<T> {
     if (held === undefined || held.bytes <= HELD_BYTES_FREE) return handle();
-    this.mustHaveCapacity(owner, held.bytes);
+    this.requireCapacity(owner, held.bytes);
     this.add(owner, held.bytes);
     let isSettled = false;
     const response = Promise.try(handle).finally(() => {
       isSettled = true;
       this.add(owner, -held.bytes);
     });
-    // Skip the callback if the request is rejected immediately, because it may be retried after an eviction.
+    // Skip `onCounted` if the request is rejected immediately, because the request may be retried after an eviction.
     this.#parts.clock.soon(() => isSettled || held.onCounted());
     return response;
   }
@@ -187,7 +189,7 @@ export class GroupShares {
     // Most commits overwrite an existing offset. Compute the exact growth only if the upper bound doesn't fit.
     if (this.#capacityFor(owner) < bytes) {
       bytes = Math.max(0, this.#parts.committedOffsets.table.growthBy(commits));
-      this.mustHaveCapacity(owner, bytes);
+      this.requireCapacity(owner, bytes);
     }
     this.add(owner, bytes);
     try {
@@ -205,7 +207,7 @@ export class GroupShares {
       } catch (error) {
         if (!(error instanceof GroupShareError) || attempt === ATTEMPTS) throw error;
         if (!await this.#evictOnce(owner(), error.bytes)) throw error;
-        // Hundreds of requests may have waited for the same eviction, so spread their retries over several turns.
+        // Hundreds of requests may have waited for the same eviction, so yield to the event loop between their retries.
         await this.#parts.clock.turns.admit("request", RETRY_MS);
       }
     }
@@ -226,13 +228,14 @@ export class GroupShares {
     const { clock, committedOffsets: { table }, deleteUnused } = this.#parts;
     const missing = bytes - this.#capacityFor(owner);
     if (missing <= 0) return true;
-    // ⛔ Y4: this node has less memory than an earlier coordinator. That must not cause committed offsets to be deleted.
+    // ⛔ Y4: the total exceeds the budget if this node has less memory than an earlier coordinator had. That must not
+    // cause committed offsets to be deleted.
     if (table.shares.total > table.shares.max) return false;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * EVICTED_FRACTION);
     const oldest = await this.#oldest(owner, wanted);
     if (oldest.size === 0) return false;
     this.#log(owner, [...oldest.keys()]);
-    // ⛔ The scans and appends span several turns. A group that commits in the meantime is active, and is not evicted.
+    // ⛔ The scans and appends are asynchronous. A group that commits in the meantime is active, and is not evicted.
     const isIdle = (name: string) => table.names.get(name)?.usedAt === oldest.get(name);
     await deleteUnused(await findUnused(clock, table, (name) => oldest.has(name)), isIdle);
     return true;
@@ -243,7 +246,7 @@ export class GroupShares {
     if (!this.#evictionLog.admit(clock.nowMs())) return;
     logger.log(
       "warn",
-      "evicted inactive groups and their offsets; the user's memory share is full",
+      "evicted inactive groups and their offsets; the user reached its memory quota",
       {
         user: owner,
         groups: names.length,

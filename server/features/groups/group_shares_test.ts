@@ -22,7 +22,7 @@ async function isEvicted(bytesMax: number): Promise<boolean> {
     hasMembers: () => false,
     deleteUnused: () => Promise.resolve(void (isForgotten = true)),
   });
-  const grow = () => Promise.try(() => groups.mustHaveCapacity("carol", 100));
+  const grow = () => Promise.try(() => groups.requireCapacity("carol", 100));
   await clock.settle(assert.rejects(groups.withEviction(() => "carol", grow), GroupShareError));
   return isForgotten;
 }
@@ -58,7 +58,7 @@ Deno.test("GroupShares doesn't evict a group that commits during the scan", asyn
     },
   });
   clock.soon(() => names.get("g0")!.usedAt = count);
-  const grow = () => Promise.try(() => groups.mustHaveCapacity("carol", 100));
+  const grow = () => Promise.try(() => groups.requireCapacity("carol", 100));
   await clock.settle(groups.withEviction(() => "carol", grow));
   assert.deepEqual(evicted, ["g1"]);
 });

@@ -23,7 +23,7 @@ export interface OffsetToCommit extends Omit<CommitMetadata, "committedMs"> {
   readonly topicId?: string | undefined;
   /** Whether the offset never expires. Such an offset is stored without commit metadata. */
   readonly isPermanent?: boolean;
-  /** Set on the first offset of a call that continues a larger request, whose earlier offsets are committed. */
+  /** Set on the first offset of a later chunk of a large request. The earlier chunks are already committed. */
   readonly isContinuation?: boolean;
 }
 
@@ -54,11 +54,13 @@ async function commitOf(
     throw new OffsetOutOfRangeError(`offset ${offset} is out of range for ${partition}`);
   }
   if (metadata.length > METADATA_CHARS_MAX) {
-    const text = `offset metadata exceeds the limit of ${METADATA_CHARS_MAX} characters`;
+    const text = `the offset metadata for ${partition} has ${metadata.length} characters, ` +
+      `which exceeds the limit of ${METADATA_CHARS_MAX}`;
     throw new GroupError("metadataTooLarge", text);
   }
   const commit = { groupId, partition: { topicEpoch, name } };
-  // ⛔ A negative offset means "no offset". KafkaJS commits one after an out-of-range error, and crashes if that fails.
+  // ⛔ Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range error, and crashes
+  // if the commit fails.
   if (offset < 0) return { ...commit, ...DELETED };
   const commitMetadata = { leaderEpoch: Math.max(-1, leaderEpoch), metadata, committedMs };
   return { ...commit, offset, commitMetadata: isPermanent ? null : commitMetadata };

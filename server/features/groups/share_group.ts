@@ -57,7 +57,7 @@ export class ShareGroup implements Group {
   readonly id: string;
   readonly kind = "share";
   readonly protocolType = "share";
-  readonly hasWaiting = false;
+  readonly hasPendingRequests = false;
   generation = 0;
   readonly #parts: Pick<GroupParts<never>, "groupId" | "onResize"> & { topics: GroupTopics };
   readonly #members: GroupMembers<Member>;
@@ -110,7 +110,8 @@ export class ShareGroup implements Group {
     if (request.epoch !== member.epoch && request.epoch !== member.previousEpoch) {
       throw new GroupError(
         "fencedEpoch",
-        `member ${member.id} has epoch ${member.epoch}, not ${request.epoch}: rejoin the group`,
+        `member ${member.id} of group ${this.id} has epoch ${member.epoch}, ` +
+          `not ${request.epoch}: rejoin the group`,
       );
     }
     if (request.topics !== null) this.#subscribe(member, request.topics);
@@ -132,7 +133,8 @@ export class ShareGroup implements Group {
 
   #join({ clientHost, clientId, memberId: id, topics }: ShareHeartbeat): Member {
     if (id === "" || topics === null) {
-      throw new GroupError("invalidRequest", "a member id and topics are required to join");
+      const missing = id === "" ? "a member id" : "a topic subscription";
+      throw new GroupError("invalidRequest", `${missing} is required to join group ${this.id}`);
     }
     if (this.#members.has(id)) this.leave({ memberId: id, instanceId: null });
     if (this.#members.size >= MEMBERS_MAX) {
@@ -213,17 +215,17 @@ export class ShareGroup implements Group {
     }
   }
 
-  mustAllowCommit(): void {
+  validateCommit(): void {
     throw new GroupError(
       "unknownGroup",
       `${this.id} is a share group: it has no committed offsets`,
     );
   }
 
-  mustOwn(): void {}
+  validateOwnership(): void {}
 
   mustBeMember(): void {
-    this.mustAllowCommit();
+    this.validateCommit();
   }
 
   close(): void {}

@@ -1,6 +1,6 @@
 /**
- * Counts the records that groups have skipped because they were deleted first. The committed offset reveals such a gap
- * only until the next commit, which may come before the next metrics scrape.
+ * Counts the records that were deleted before a group consumed them. A committed offset below the log start offset
+ * reveals such a loss, but the next commit may overwrite that offset before metrics are scraped.
  *
  * @module
  */

@@ -33,13 +33,13 @@ import { GroupError } from "./group_error.ts";
  */
 const PATTERN_SIZE_MAX = 500;
 /**
- * Maximum result of {@link workFor}. ⛔ RE2 reports the size of an expression only after compiling it, and compiling
- * `(…){1000}` takes seconds.
+ * Maximum result of {@link compileCostOf}. ⛔ RE2 reports the size of an expression only after compiling it, and
+ * compiling `(…){1000}` takes seconds.
  */
 const PATTERN_WORK_MAX = 5000;
 /** Cost of a Unicode class such as `\pL`, in characters. Such a class has hundreds of ranges. */
 const CLASS_CHARS = 100;
-/** Maximum number of expressions per node. Each counts toward the fair share of the user that first used it. */
+/** Maximum number of expressions per node. Each counts toward the quota of the user that first used it. */
 const PATTERNS_MAX = 1000;
 /** An expression can be evicted after it has been unused for this many milliseconds. */
 const UNUSED_MS = 10 * 60_000;
@@ -146,7 +146,7 @@ export class TopicCatalog implements GroupTopics {
    * Updates the matches of these expressions. Returns `undefined` if they are already current.
    *
    * @param caller The requesting user. Default: none.
-   * @throws {GroupError} if an expression is invalid or too large, or the caller's fair share is full.
+   * @throws {GroupError} if an expression is invalid or too large, or the caller has too many expressions.
    */
   prepare(patterns: Iterable<string>, caller: string = ""): Promise<void> | undefined {
     const outdated: Pattern[] = [];
@@ -224,7 +224,7 @@ export class TopicCatalog implements GroupTopics {
 }
 
 /** Estimates the cost of compiling the expression, in literal characters. It never underestimates by much. */
-function workFor(text: string): number {
+function compileCostOf(text: string): number {
   let chars = text.length + CLASS_CHARS * text.split(/\\p/i).length - CLASS_CHARS;
   let copies = 1;
   for (const [, group, from, to] of text.matchAll(/(\))?\{(\d+)(?:,(\d*))?\}/g)) {
@@ -241,9 +241,9 @@ export function compilePattern(text: string): RE2JS {
   const hint = "subscribe by topic name, or use a shorter expression";
   const tooLarge = new GroupError(
     "invalidPattern",
-    `the regular expression is too large: ${hint}`,
+    `the subscription pattern is too complex: ${hint}`,
   );
-  if (text.length > PATTERN_SIZE_MAX || workFor(text) > PATTERN_WORK_MAX) throw tooLarge;
+  if (text.length > PATTERN_SIZE_MAX || compileCostOf(text) > PATTERN_WORK_MAX) throw tooLarge;
   let regex: RE2JS;
   try {
     regex = RE2JS.compile(text);

@@ -9,6 +9,8 @@
  * HTTP and the text protocol validate `deliver-after` on write. Kafka batches are stored without decompression, so the
  * queue validates the header when it reads the message. Both paths use the same parser.
  *
+ * Rule O2 is defined in docs/internals/queue-rules.md.
+ *
  * @module
  */
 
@@ -19,7 +21,8 @@ export const DELIVER_AFTER = "deliver-after";
 
 /**
  * The first header of a redriven copy of a message. Its value is the only queue that delivers the copy.
- * ⛔ O2: it is honored only in a batch with `SERVER_EPOCH`, because workers copy headers to other topics.
+ * ⛔ O2: the header is honored only in a batch that the server wrote (producer epoch `SERVER_EPOCH`), because workers
+ * may copy a message's headers to other topics.
  */
 export const TARGET_QUEUE_HEADER = "__dlq.queue";
 

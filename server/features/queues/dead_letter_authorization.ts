@@ -13,7 +13,7 @@ import {
 } from "../../metadata/mod.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 
-/** Dependencies of {@link mustAuthorizeDeadLetters}. */
+/** Dependencies of {@link authorizeDeadLetters}. */
 export interface DeadLetterAuthorizationParts {
   readonly metadata: Pick<Metadata, "state">;
   /** Returns a user's ACLs. An unknown user has none. */
@@ -23,12 +23,12 @@ export interface DeadLetterAuthorizationParts {
 }
 
 /**
- * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source topic. Every check
- * requires an ACL, so revoking an ACL or removing a user can never authorize dead-lettering.
+ * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source topic. Each check
+ * passes only if an ACL exists, so revoking an ACL or removing a user can never turn a denial into an approval.
  *
  * @throws {RejectedError}
  */
-export function mustAuthorizeDeadLetters(
+export function authorizeDeadLetters(
   { metadata, grantedAclsOf }: DeadLetterAuthorizationParts,
   { queue, settings }: { queue: QueueInfo; settings: QueueSettings },
 ): void {

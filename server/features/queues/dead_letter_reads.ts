@@ -20,16 +20,16 @@ const COPIES = 3;
 /** Aborts a step that has exceeded its memory reservation. */
 class StepTooLargeError extends Error {
   constructor(readonly neededBytes: number) {
-    super(`the step needs ${neededBytes} bytes`);
+    super(`dead-lettering needs ${neededBytes} bytes of memory, more than it has reserved`);
   }
 }
 
 /**
  * Runs a step that reads messages and appends copies of them, with memory from the node's dead-letter pool.
  *
- * A tiny batch may decompress to 16 MiB, so the size is known only after the read. ⛔ If the pool can't cover it, the
- * step drops its data, waits for enough memory, and restarts. So `step` must have no side effects before its last
- * read, and must not resolve while an append is in flight.
+ * A tiny batch may decompress to 16 MiB, so the size is known only after the read. ⛔ If the pool has too little free
+ * memory, the step drops its data, waits for enough memory, and restarts. So `step` must have no side effects before
+ * its last read, and must not resolve while an append is in flight.
  */
 export async function withDeadLetterMemory<T>(
   routes: Routes,

@@ -2,6 +2,9 @@
  * Writes dead letters to the dead-letter topic, and reads them back for a redrive. Dead letters carry the headers of
  * KIP-1191, and all go to the topic's first partition.
  *
+ * The work is done in steps of bounded memory (`dead_letter_reads.ts`). Its input is a list of runs: ranges of
+ * consecutive messages in the same state. An archiving run has failed permanently, and awaits its dead letters.
+ *
  * @module
  */
 
@@ -32,8 +35,8 @@ import type { Routes } from "../../partitions/mod.ts";
 import type { StorageQuotas } from "../../quotas/mod.ts";
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
 import {
+  authorizeDeadLetters,
   type DeadLetterAuthorizationParts,
-  mustAuthorizeDeadLetters,
 } from "./dead_letter_authorization.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_types.ts";
@@ -130,11 +133,12 @@ export async function sendDeadLetters(
 ): Promise<{ topic: string; deadLetters: SentDeadLetter[] }> {
   const { index, quotaOwner, queue, settings } = source;
   const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);
-  mustAuthorizeDeadLetters(parts, source);
+  authorizeDeadLetters(parts, source);
   const info = await parts.routes.mustFindPartition(partitionName(queue.topic, index));
-  const target = await mustAcceptDeadLetters(parts, topic, { queue, source: info.topic });
+  const target = await ensureDeadLetterTopic(parts, topic, { queue, source: info.topic });
   const wantsCopy = settings.valueOf(GROUP_SETTINGS.copiesMessage);
-  // ⛔ Otherwise any worker could get a message from a topic that is excluded from backup uploaded, by rejecting it.
+  // ⛔ Don't copy a message from a topic that is excluded from backup into a topic that is backed up. Otherwise any
+  // worker could cause the message to be uploaded by rejecting it.
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
   const appends = parts.broker().openAppends();
@@ -162,10 +166,12 @@ export async function sendDeadLetters(
     if (copyDelayMs(parts, quotaOwner) > 0) return [];
     const first = firstMessagesOf(runs);
     const dead = isCopied ? await withMessages(reads, info, first) : first;
-    if (dead.length === 0) throw new UnavailableError(`${info.name} is temporarily unreadable`);
+    if (dead.length === 0) {
+      throw new UnavailableError(`partition ${info.name} is temporarily unreadable`);
+    }
     const afterRead = decompression.maybeYieldAfterCopy(reads.decompressedBytes);
     if (afterRead !== undefined) await afterRead;
-    // ⛔ Check the quota in the same turn as the charge. Otherwise the steps of all partitions would pass at once.
+    // ⛔ Check and charge the quota without an `await` in between. Otherwise all partitions could pass at once.
     if (copyDelayMs(parts, quotaOwner) > 0) return [];
     const deadLetters = dead.map(encode);
     const encodedBytes = deadLetters.reduce((sum, { batch }) => sum + batch.length, 0);
@@ -221,14 +227,14 @@ async function withMessages(
   return found;
 }
 
-/** Like `Promise.all()`, but waits for all promises even after a failure, because they hold memory until then. */
+/** Like `Promise.all()`, but waits for all promises even after a failure, because pending ones still use memory. */
 export async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(promises);
   return await Promise.all(promises);
 }
 
 /** Checks that the topic accepts dead letters. Creates it if necessary, charged to the queue's owner. */
-async function mustAcceptDeadLetters(
+async function ensureDeadLetterTopic(
   { broker }: DeadLetterParts,
   topic: string,
   { queue, source }: { queue: QueueInfo; source: TopicInfo },

@@ -1,6 +1,7 @@
 /**
- * The encoding of one part of a delay list (`delay_lists.ts`). Each part is a control record. Numbers are varints, as
- * in `queue_record.ts`. Entries are sorted by {@link compareKeys}, and each has these fields:
+ * The encoding of a delay list, which is an on-disk index of a queue's delayed messages (`delay_lists.ts`). A list is
+ * split into parts, and each part is one control record. Numbers are varints, as in `queue_record.ts`. Entries are
+ * sorted by {@link compareKeys}, and each has these fields:
  *
  * | field | meaning |
  * | ----- | ------- |

@@ -1,5 +1,7 @@
 /**
- * I/O for delay lists on the partition leader: reads parts when their messages are due, and merges lists.
+ * I/O for delay lists on the partition leader. A delay list is an on-disk index of a queue's delayed messages, split
+ * into parts (`delay_lists.ts`). This module reads a part when its messages are due, moves those messages back into
+ * the queue's in-memory offset ranges (runs), and merges lists.
  *
  * @module
  */
@@ -97,9 +99,9 @@ export class DelayListReader {
     return isAwaited && nowMs < this.#busyUntilMs;
   }
 
-  /** Whether the next state record should move delayed runs to a list. ⛔ Lists must not use a full disk's reserve. */
-  wantsList(at: CurrentTime): boolean {
-    return this.#lists.wantsList(at) && this.#partition.hasDiskSpace();
+  /** Whether the next state record should move delayed runs to a list. ⛔ Never when the disk is almost full. */
+  needsList(at: CurrentTime): boolean {
+    return this.#lists.needsList(at) && this.#partition.hasDiskSpace();
   }
 
   counts(at: CurrentTime): { due: number; delayed: number } {
@@ -109,7 +111,7 @@ export class DelayListReader {
   /** Moves delayed runs to a new list if necessary. Call it before a state record is encoded. */
   beforeRecord(at: CurrentTime): void {
     this.#isListWanted = false;
-    if (!this.wantsList(at)) return;
+    if (!this.needsList(at)) return;
     this.#lists.addList(at);
     this.#partition.parts.clock.soon(this.#onChange);
   }
@@ -117,7 +119,7 @@ export class DelayListReader {
   /** Moves due messages into runs and starts merges. Returns the maximum time until the next call, in milliseconds. */
   advance(at: CurrentTime): number {
     const lists = this.#lists, { stored } = this.#state;
-    if (!this.#isListWanted && this.wantsList(at)) {
+    if (!this.#isListWanted && this.needsList(at)) {
       this.#isListWanted = true;
       this.#busyUntilMs = at.nowMs + BUSY_MS_MAX;
       this.#partition.changed();
@@ -179,7 +181,7 @@ export class DelayListReader {
   async #read(list: StoredList, part: number): Promise<PartReader | null> {
     const { position, segment, unsaved } = list;
     const bytes = unsaved?.[part] ??
-      await this.#partition.mustLead().queues.readPart({ segment, position: position + part });
+      await this.#partition.requireLeader().queues.readPart({ segment, position: position + part });
     return bytes && new PartReader(bytes);
   }
 
@@ -211,7 +213,9 @@ export class DelayListReader {
         .slice(0, 1);
     while (oldest().length > 0) {
       if (!partition.hasDiskSpace()) {
-        throw new UnavailableError("not enough disk space to rewrite a queue's delay lists");
+        throw new UnavailableError(
+          `not enough disk space to rewrite the delayed-message index of partition ${this.#subject}`,
+        );
       }
       await partition.parts.lists.runSerially(() => this.#merge(oldest));
     }

@@ -4,7 +4,7 @@
  *
  * A delay list is an immutable sequence of control records, called parts (`delay_list_part.ts`), sorted by due time.
  * The queue's state record has the location of each list. One watermark, `mark`, covers all lists: entries below it
- * have been moved back into runs.
+ * have been moved back into runs, the in-memory ranges of pending messages (`queue_state.ts`).
  *
  * ```text
  *         too many delayed runs          8 lists of similar size
@@ -26,7 +26,10 @@ import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
 export const DELAYED_MAX = 16_000_000;
 /** Maximum number of lists per queue and partition. */
 export const LISTS_MAX = 128;
-/** Maximum parts in a list to merge. A merge must be one append, or frequent rollovers could prevent it forever. */
+/**
+ * Maximum number of remaining parts in a list that is merged. The merged list must fit into one append, because
+ * frequent segment rollovers could keep interrupting a longer write.
+ */
 const MERGED_PARTS_MAX = 96;
 
 /** The default {@link ListBounds}. */
@@ -46,7 +49,7 @@ export class DelayLists {
   }
 
   /** Whether enough messages are delayed to create a list, and the limits allow one. */
-  wantsList(at: CurrentTime): boolean {
+  needsList(at: CurrentTime): boolean {
     const state = this.#state, { lists } = state.stored;
     // When memory is low, even one delayed message would block new messages.
     const runsDelayed = state.held >= state.heldMax ? 0 : this.#bounds.runsDelayed;
@@ -100,7 +103,10 @@ export class DelayLists {
     return next;
   }
 
-  /** Number of messages to pull now. It is 0 while pulled messages are waiting, which keeps them in due-time order. */
+  /**
+   * Number of messages to move from the lists into runs now. It is 0 until the previously moved messages have been
+   * delivered, so that messages are delivered in due-time order.
+   */
   get wanted(): number {
     const state = this.#state, { mark, runs } = state.stored;
     const isAhead = runs.some(({ cause, dateMs }) =>
@@ -166,7 +172,7 @@ export class DelayLists {
     this.#add(merged, left);
   }
 
-  /** Counts the messages in lists. A list's messages are counted as due only once its last one is due. */
+  /** Counts the messages in lists. A list's messages are counted as due only when all of them are due. */
   counts({ dateMs }: CurrentTime): { due: number; delayed: number } {
     const { lists } = this.#state.stored;
     const due = leftIn(lists.filter(({ lastMs }) => lastMs <= dateMs));

@@ -27,7 +27,7 @@ class Both {
     const first = this.state.stored.next, end = first + count, dateMs = this.dateMs + ms;
     this.state.pass({ first, end, messages: [{ first, end, dateMs }] });
     for (let offset = first; offset < end; offset++) this.dates.set(offset, dateMs);
-    if (this.lists.wantsList(this.at)) this.lists.addList(this.at);
+    if (this.lists.needsList(this.at)) this.lists.addList(this.at);
   }
 
   #read({ position, unsaved }: StoredList, part: number): PartReader {

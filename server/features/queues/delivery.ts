@@ -2,14 +2,15 @@
  * Limits the size of a delivery, which is the set of messages in one take or ShareFetch response. This module is pure.
  *
  * A poison message that crashes its worker uses up an attempt of every message in the delivery. So deliveries shrink as
- * attempts run out. ⛔ Q18: the last attempt is delivered alone. Kafka does the same since 4.2 (KAFKA-17541).
+ * attempts run out. ⛔ The last attempt is delivered alone (rule Q18 in docs/internals/queue-rules.md). Kafka does the
+ * same since 4.2 (KAFKA-17541).
  *
  * @module
  */
 
 import type { QueuePolicy, Run, Span } from "./queue_types.ts";
 
-/** The size limit of a delivery whose messages impose none. */
+/** The size limit of a delivery in which no message requires a lower limit. */
 export const DELIVERY_UNLIMITED = 1_000_000_000;
 
 /**
@@ -18,12 +19,12 @@ export const DELIVERY_UNLIMITED = 1_000_000_000;
  */
 export const FREE_CLOSES_MAX = 6;
 
-/** Each failed attempt divides the limit by this factor. With five attempts, the retries have 512, 64, 8 and 1. */
+/** Each failed attempt divides the limit by this factor. With five attempts, the retries' limits are 512, 64, 8, 1. */
 const SHRINK_FACTOR = 8;
 /** After this many graceful closes, a message is delivered alone. */
 const ISOLATE_AFTER_CLOSES = 4;
 
-/** Returns the size limit that a run imposes on its delivery. A first delivery is unlimited, even if it is the last. */
+/** Returns the maximum size of a delivery that contains these messages. A first attempt is never limited. */
 export function deliveryMaxOf({ attempts, closes = 0 }: Run, { attemptsMax }: QueuePolicy): number {
   if (attempts === 0 && closes === 0) return DELIVERY_UNLIMITED;
   const steps = Math.min(

@@ -2,8 +2,8 @@
  * The outcomes of recent leases in one queue and partition. `QueueState` uses them to validate late and duplicate
  * acknowledgements. They exist only in the leader's memory. This module is pure.
  *
- * A timely accept is not recorded, so the common case is free. A completed message without an entry was accepted,
- * unless it may have been dead-lettered.
+ * An accept within the lease is not recorded, so the common case uses no memory. A completed message without an entry
+ * is therefore assumed to be accepted, unless it lies in a range that may have been dead-lettered.
  *
  * @module
  */
@@ -17,11 +17,11 @@ const SPANS_MAX = 512;
 /** How a lease ended: by the holder's action, by expiry or session close (`lapse`), or by an operator (`revoke`). */
 export type LeaseEnding = "accept" | "release" | "return" | "reject" | "lapse" | "revoke";
 
-/** One holder's lease history for a span of messages. It is valid until the next change. */
+/** One lease holder's history for a range of messages. It is valid until {@link EndedLeases} next changes. */
 export interface LeaseHistory {
   /** Returns how the holder's last lease on the message ended; `undefined` for a timely accept, or if unknown. */
   endingOf(offset: number): LeaseEnding | undefined;
-  mayBeDead(offset: number): boolean;
+  mayBeDeadLettered(offset: number): boolean;
 }
 
 /** Records the ended leases and dead-lettered messages of a queue. Its `QueueState` owns and calls it. */
@@ -68,7 +68,7 @@ export class EndedLeases {
     return evicted;
   }
 
-  /** Reports the number of entries to the allowance. Returns how many more fit. */
+  /** Reports the number of entries to the memory allowance. Returns how many more entries fit. */
   #count(): number {
     return this.allowance.hold(this.#spans.length + this.#dead.length);
   }
@@ -85,7 +85,7 @@ export class EndedLeases {
     for (const span of this.#dead) mark(dead, span, true);
     return {
       endingOf: (offset) => endings[offset - first],
-      mayBeDead: (offset) => offset < this.#unknownBefore || dead[offset - first] === true,
+      mayBeDeadLettered: (offset) => offset < this.#unknownBefore || dead[offset - first] === true,
     };
   }
 

@@ -15,7 +15,7 @@ import { QueueMeter } from "./queue_metrics.ts";
 import { serveQueues } from "./queue_rpc.ts";
 import { Queues } from "./queues.ts";
 
-/** The fraction of the queues' memory share that caches delay lists. Pending messages get the remainder. */
+/** Fraction of the queue memory that caches the on-disk index of delayed messages. Pending messages get the rest. */
 const DELAY_LIST_FRACTION = 0.125;
 
 /** The queues feature. */

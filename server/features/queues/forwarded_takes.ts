@@ -1,9 +1,10 @@
 /**
- * Forwards take requests to other nodes, and cancels them when the response is lost.
+ * Forwards take requests, with which workers acquire messages, to other nodes. Cancels them if the response is lost.
  *
- * A response is lost if the connection breaks or the requesting node stops waiting. ⛔ Q19: that must not count as a
- * delivery attempt. So each forwarded request has an id, which is stored in its leases. The requesting node cancels the
- * id, and the leader releases the messages. If the cancellation is lost too, they are redelivered on lease expiry.
+ * A response is lost if the connection breaks or the requesting node stops waiting. ⛔ A lost response must not count as
+ * a delivery attempt (rule Q19 in docs/internals/queue-rules.md). So each forwarded request has an id, which is stored
+ * in its leases. The requesting node cancels the id, and the leader releases the messages. If the cancellation is lost
+ * too, the messages are redelivered when their leases expire.
  *
  * @module
  */

@@ -3,8 +3,11 @@
  * offsets with nothing to deliver: transaction markers, aborted messages, messages removed by compaction, and messages
  * redriven for another queue.
  *
- * Gaps can only be found in the log, so the scanner reads ahead. It runs for a report, and when a queue with a backlog
- * is idle, because retention may delete that backlog. Unscanned offsets count as messages, so counts are never too low.
+ * Gaps can only be found in the log, so the scanner reads ahead. It runs when statistics are requested. It also runs
+ * when a queue with a backlog is idle, so that the loss is counted exactly if retention deletes that backlog. Unscanned
+ * offsets count as messages, so counts are never too low.
+ *
+ * Rule Q22 is defined in docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -136,7 +139,7 @@ export class GapScanner {
 
   async #scan(isForReport: boolean): Promise<boolean> {
     const partition = this.#partition, { isUncommitted } = this.#queue.settings();
-    const { end } = partition.mustFindEndOffsets({ isUncommitted });
+    const { end } = partition.readableRange({ isUncommitted });
     for (let first; (first = this.#advance(isUncommitted)) < end && !this.#isWindowFull;) {
       const isTail = end - first <= TAIL_OFFSETS_MAX;
       // Half of the burst is reserved for reports.
@@ -158,7 +161,7 @@ export class GapScanner {
     return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#countGaps();
   }
 
-  /** Reports the number of gaps to the allowance. Returns the maximum number that the scanner may hold. */
+  /** Reports the number of gaps to the memory allowance. Returns the maximum number of gaps to track. */
   #countGaps(): number {
     const { length } = this.#gaps;
     return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
@@ -167,7 +170,7 @@ export class GapScanner {
   /** Moves the window to the queue's position. Returns the first unscanned offset. */
   #advance(isUncommitted: boolean): number {
     const partition = this.#partition, { state } = this.#queue, { stored } = state;
-    const { first } = partition.mustFindEndOffsets();
+    const { first } = partition.readableRange();
     const { compaction } = partition.parts.routes.partitionNow(partition.name)!;
     const isSame = compaction === this.#basis.compaction &&
       isUncommitted === this.#basis.isUncommitted;

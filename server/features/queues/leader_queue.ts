@@ -1,6 +1,10 @@
 /**
  * The leader side of one queue in one partition: serves workers, expires leases, and writes dead letters.
  *
+ * Pending messages are tracked as runs, which are ranges of consecutive offsets in the same state (`queue_state.ts`).
+ * An archiving run has failed permanently, and awaits its dead letters. Rule O1 is defined in
+ * docs/internals/queue-rules.md.
+ *
  * @module
  */
 
@@ -49,7 +53,7 @@ import type { OpenAllowance } from "./span_memory.ts";
 
 /** Maximum number of reads per take request, so that other requests aren't starved. */
 const READS_MAX = 32;
-/** Minimum offsets per read after an empty one, because many delayed or aborted messages may follow. */
+/** Minimum offsets to read after a read found nothing to deliver. Many delayed or aborted messages may follow. */
 const SKIPPED_OFFSETS = 1024;
 /** Maximum timer interval while messages are delayed, in milliseconds. The wall clock may jump. */
 const TIMER_MS_MAX = 10_000;
@@ -96,7 +100,7 @@ export class LeaderQueue {
   #isDeadLettering = false;
   /** Archiving runs whose state is committed. Retrying their dead letters needs no new state record. */
   #committedArchiving: ReadonlySet<Run> = NO_RUNS;
-  /** The user to charge for each archiving run, by failure time. It is the {@link quotaOwner} at that time. */
+  /** The user to charge for each archiving run, keyed by failure time: the {@link quotaOwner} when the run failed. */
   #deadLetterQuotaOwners: ReadonlyMap<number, string> = NO_QUOTA_OWNERS;
   /** The error that currently prevents writing dead letters, or `null`. */
   #problem: string | null = null;
@@ -157,7 +161,7 @@ export class LeaderQueue {
 
   /** Whether a take request may find a message now. */
   hasWork(): boolean {
-    const { end } = this.#partition.mustFindEndOffsets(this.#settings), at = this.#partition.now();
+    const { end } = this.#partition.readableRange(this.#settings), at = this.#partition.now();
     return this.#state.hasWork(end, at, this.#settings) || this.#lists.isBusy(at);
   }
 
@@ -217,7 +221,7 @@ export class LeaderQueue {
     const read = await reading;
     try {
       if (wanted.delivered > 0 && read.end <= read.first) return null;
-      partition.mustLead();
+      partition.requireLeader();
       const at = partition.now();
       const { holder, isPortable, session, takeId, worker } = wanted;
       const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
@@ -266,7 +270,8 @@ export class LeaderQueue {
 
   /**
    * ⛔ O1: a message with an invalid `deliver-after` is never delivered automatically. It is dead-lettered. If the queue
-   * has no dead-letter topic, that would drop it, so it is held until an operator releases or rejects it.
+   * has no dead-letter topic, dead-lettering would drop the message, so it is held until an operator releases or
+   * rejects it.
    */
   #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
     const state = this.#state, policy = this.#settings;
@@ -322,7 +327,10 @@ export class LeaderQueue {
     await this.#partition.commit();
   }
 
-  /** See {@link QueueState.cancelTake}. It also works during a rollover, which follows when a node was unresponsive. */
+  /**
+   * See {@link QueueState.cancelTake}. This also works during a segment rollover, because an unresponsive node causes
+   * both lost responses and rollovers.
+   */
   async cancelTake(takeId: string): Promise<void> {
     if (!this.#state.cancelTake(takeId)) return;
     this.#onRunsChanged(this.#partition.now());
@@ -354,7 +362,7 @@ export class LeaderQueue {
 
   /** Discards all pending messages and continues at `offset`. Returns that offset, clamped to the partition's range. */
   async reset(offset: number): Promise<number> {
-    const { end, first } = this.#partition.mustFindEndOffsets(this.#settings);
+    const { end, first } = this.#partition.readableRange(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
     this.#state.reset(next);
     this.#invalid.atMs = -Infinity;
@@ -374,7 +382,7 @@ export class LeaderQueue {
 
   /** Expires leases, and skips messages below the log start offset. */
   #update(): { at: CurrentTime; end: number } {
-    const { end, first } = this.#partition.mustFindEndOffsets(this.#settings);
+    const { end, first } = this.#partition.readableRange(this.#settings);
     const at = this.#partition.now();
     this.#countMemory();
     if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.advance(at));
@@ -488,7 +496,7 @@ export class LeaderQueue {
       archiving,
       ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner,
     );
-    // ⛔ Commit the failure time first. The dead letter's id includes it, so the next leader needs it to deduplicate.
+    // ⛔ Commit the failure time first. It is part of the dead letter's id, with which the next leader deduplicates.
     if (!archiving.every((run) => this.#committedArchiving.has(run))) await partition.commit();
     this.#committedArchiving = new Set(archiving);
     const settings = this.#settings;
@@ -582,7 +590,7 @@ export class LeaderQueue {
       lost,
       deadLetters: pendingCountOf(deadLetterRanges),
       deadLetterRanges,
-      isFull: state.unacquired >= WAITING_MAX && !this.#lists.wantsList(at),
+      isFull: state.unacquired >= WAITING_MAX && !this.#lists.needsList(at),
       problem: this.#problem ?? this.#lists.problem ?? this.#memoryProblem(end) ??
         this.#timingProblem(at),
       workers: [...workers].map(([worker, acquired]) => ({ worker, acquired })),

@@ -47,7 +47,7 @@ const TAKE_MS = 200;
 const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
 /**
  * Limits on the log reads that give a report exact counts and the oldest timestamp: their duration in milliseconds, and
- * the number of partitions read concurrently on the node. Results are cached, so the next report gets further.
+ * the number of partitions read concurrently on the node. Results are cached, so the next report covers more of them.
  */
 const REPORT_READS_MS = 1000;
 const REPORTS_READING_MAX = 2 * VISITS_MAX;
@@ -58,7 +58,7 @@ const NO_SETTINGS: Readonly<SettingValues> = {};
 /** The partitions in which a queue may have messages available, least recently visited first. */
 class ReadyPartitions {
   readonly partitions: Set<PartitionInfo["name"]> = new Set();
-  /** Partitions with a message that needs a smaller delivery. They go first, so that new messages can't starve it. */
+  /** Partitions whose next message must go into a smaller response. They are visited first, to prevent starvation. */
   readonly deferred: Set<PartitionInfo["name"]> = new Set();
   version = 0;
   readonly waiting: Set<() => void> = new Set();
@@ -119,11 +119,11 @@ export class LeaderQueues {
 
   /** Returns the queue's effective settings. */
   settingsOf(queue: QueueInfo): QueueSettings {
-    const given = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
+    const overrides = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
       NO_SETTINGS;
     const known = this.#settings.get(queue);
-    if (known?.given === given) return known;
-    const settings = new QueueSettings(queue, { given, random: this.#parts.random });
+    if (known?.overrides === overrides) return known;
+    const settings = new QueueSettings(queue, { overrides, random: this.#parts.random });
     this.#settings.set(queue, settings);
     return settings;
   }
@@ -272,7 +272,7 @@ export class LeaderQueues {
         // The next batch doesn't fit. Stop, because reads from other partitions would probably be wasted too.
         if (mayHaveMore && delivery.delivered > 0) delivery.bytesMax = 0;
         if (mayHaveMore && queue!.isDeferred) deferred.add(name);
-        // Stop here. More messages would keep the worker busy, and it would never receive the deferred one.
+        // Stop here. The deferred message goes only to an idle worker, and more messages would keep this worker busy.
         isDeferred = request.isBusy === true && deferred.has(name);
         if (isDeferred) break;
       } catch (error) {
@@ -394,7 +394,7 @@ export class LeaderQueues {
       await routes.refresh("queue not found in local metadata");
     }
     const info = metadata.state.queues.byId.get(id);
-    if (info === undefined) throw new UnknownQueueError("the queue was deleted");
+    if (info === undefined) throw new UnknownQueueError(`the queue with id ${id} was deleted`);
     return info;
   }
 }

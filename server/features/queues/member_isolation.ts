@@ -1,9 +1,11 @@
 /**
- * Isolates a message's last delivery attempt within the process of a share group member.
+ * Ensures that a share group member processes a message's last delivery attempt with no other message in flight.
  *
- * A delivery of one message (`delivery.ts`) is not sufficient. Kafka clients fetch from all nodes concurrently, and
- * prefetch while the application is still processing. A crash uses up an attempt of all those messages. ⛔ Q23: a member
- * receives a last attempt only while it holds no message from any node, and nothing else until it acknowledges it.
+ * A response with only that message (`delivery.ts`) is not sufficient. Kafka clients fetch from all nodes concurrently,
+ * and prefetch while the application is still processing. A crash uses up an attempt of all those messages.
+ *
+ * ⛔ A member receives a last attempt only while it holds no message from any node, and receives nothing else until it
+ * acknowledges that attempt (rule Q23 in docs/internals/queue-rules.md).
  *
  * Each node counts the messages that it has delivered to a member. Nodes coordinate only for last attempts:
  *
@@ -29,7 +31,7 @@ import type { Acknowledgement } from "./queue_state.ts";
 const MEMBERS_MAX = 4000;
 /** RPC timeout, in milliseconds. */
 const CALL_MS_MAX = 1000;
-/** Time after which a claim without a delivery is ignored, in milliseconds. The member may have left that node. */
+/** A claim without a delivery is ignored after this many milliseconds: the member may no longer fetch from its node. */
 const CLAIM_WAIT_MS_MAX = 1000;
 
 /** The status of a member on one node. */
@@ -150,7 +152,7 @@ export class MemberIsolation {
     if (ended.length < acks.length) member.untilMs = this.#parts.clock.nowMs() + leaseMs();
     if (message === null) member.held = Math.max(0, member.held - countOf(ended));
     else if (message.topic === topic && message.partition === partition) {
-      // Any other acknowledgement is a late one, for a message that is no longer counted.
+      // An acknowledgement of any other message is late, and that message is no longer counted.
       const isEnded = ended.some(({ end, first }) =>
         first <= message.offset && message.offset < end
       );
@@ -181,7 +183,7 @@ export class MemberIsolation {
       // If two nodes have claimed the member, the one with the lower id goes first.
       const goesFirst = member.isClaimed && routes.nodeId < node;
       if (isIsolated || (isClaimed && !goesFirst && nowMs < claim.untilMs)) return;
-      // ⛔ The response doesn't cover a newer claim by the same node.
+      // ⛔ Keep a claim that the same node has made since the query. The response says nothing about that claim.
       if (member.claims.get(node) === claim) member.claims.delete(node);
     }));
     return member.claims.size > 0;

@@ -2,8 +2,11 @@
  * The queues of one partition that this node leads: their in-memory state, and the state records that persist it.
  *
  * Memory is always ahead of the log, and each record contains all changes since the previous one. After a failed write,
- * the next record is a snapshot. ⛔ The in-memory state is valid only while this node epoch leads consecutive segments
- * and none of them has possible data loss.
+ * the next record is a snapshot. ⛔ The in-memory state is valid only while this process leads consecutive segments and
+ * none of them may have lost data.
+ *
+ * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Rules Q13, QS1 and QS2 are
+ * defined in docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -46,7 +49,7 @@ const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /** Maximum time that a caller waits for a commit, in milliseconds. It is below the caller's own request timeout. */
 const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 
-/** Maximum clock skew that is added to a delay, in milliseconds. One faulty clock must not add a year. */
+/** Maximum clock skew that is added to a delay, in milliseconds. It limits the effect of a badly wrong clock. */
 const CLOCK_UNCERTAINTY_MS_MAX = 1000;
 
 /** Dependencies that all queues on a node share. */
@@ -129,9 +132,9 @@ export class PartitionQueues {
   #dropDeleted(): void {
     const { byId, lastId } = this.parts.metadata.state.queues;
     for (const id of this.#states?.keys() ?? []) {
-      // ⛔ After a restart, local metadata may be older than the log. A higher id is not a deleted queue.
+      // ⛔ After a restart, local metadata may be older than the log. An id above `lastId` is new, not deleted.
       if (id > lastId || byId.has(id)) continue;
-      // The last state record pins the segments of the queue's delay lists, so write a new one.
+      // Write a new state record, because the last one pins the segments that contain the queue's delay lists.
       if (this.#states!.get(id)!.stored.lists.length > 0) this.changed();
       this.#states!.delete(id);
       this.#begun.delete(id);
@@ -173,17 +176,21 @@ export class PartitionQueues {
 
   readonly #clockUncertaintyMs = (): number => Math.min(this.skewMs, CLOCK_UNCERTAINTY_MS_MAX);
 
-  /** ⛔ A closed segment must not deliver, because a new leader may exist. @throws {NotLeaderError | SegmentClosedError} */
-  mustLead(): OpenSegment {
+  /**
+   * Returns the open segment. ⛔ No message may be delivered once it is closed, because a new leader may exist.
+   *
+   * @throws {NotLeaderError | SegmentClosedError}
+   */
+  requireLeader(): OpenSegment {
     const led = this.parts.routes.segments.led(this.name);
     if (this.#hasEnded || led?.number !== this.#segment) throw this.#notLeading();
     led.writer.mustAccept();
     return led;
   }
 
-  /** Returns the range of readable offsets. @throws like {@link mustLead}. */
-  mustFindEndOffsets({ isUncommitted = false } = {}): { first: number; end: number } {
-    const { highWatermark, readableEndOffset, lastStableOffset } = this.mustLead();
+  /** Returns the range of readable offsets. @throws like {@link requireLeader}. */
+  readableRange({ isUncommitted = false } = {}): { first: number; end: number } {
+    const { highWatermark, readableEndOffset, lastStableOffset } = this.requireLeader();
     const first = logStartOffsetOf(this.parts.routes.partitionNow(this.name)!);
     return {
       first,
@@ -254,7 +261,7 @@ export class PartitionQueues {
 
   async #open(info: QueueInfo): Promise<LeaderQueue> {
     const state = await this.#begin(info);
-    this.mustLead();
+    this.requireLeader();
     const queue = new LeaderQueue(this, { info, state });
     this.#queues.set(info.id, queue);
     this.#dropDeleted();
@@ -272,12 +279,15 @@ export class PartitionQueues {
     // Write a state record. Without one, the next leader wouldn't count the messages that retention deletes.
     if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
     this.#states!.set(info.id, state);
-    // ⛔ Commit the start offset. Otherwise the next leader would pick a later one, and skip the messages in between.
+    // ⛔ Commit the start offset. Otherwise the next leader would pick a later offset, and skip the messages in between.
     if (fromMs !== 0) await this.commit();
     return state;
   }
 
-  /** ⛔ Q13: resolves when the open segment has a committed state record that references no list up to `lastSegment`. */
+  /**
+   * Rewrites the delay lists in segments up to `lastSegment`, so that those segments can be compacted. ⛔ Q13: resolves
+   * only when the open segment has a committed state record that references no list in those segments.
+   */
   async carryLists(lastSegment: number): Promise<void> {
     if (this.#states === null) await this.#loadOnce();
     for (const [id, { stored }] of [...this.#states!]) {
@@ -309,7 +319,7 @@ export class PartitionQueues {
   }
 
   async #load(): Promise<void> {
-    const record = await this.mustLead().queues.read();
+    const record = await this.requireLeader().queues.read();
     if (record[0] === LOST_QUEUES) return this.#reinitialize();
     this.#loadedBytes = record.length;
     const stored = [...decodeQueues(record, this.now())];
@@ -327,7 +337,8 @@ export class PartitionQueues {
     const isMissing = ({ segment }: StoredList) =>
       segment >= this.firstSegment && segmentOf(partition!, segment)?.generation !== 0;
     if (partition === undefined || !state.stored.lists.some(isMissing)) return;
-    this.parts.logger.log("warn", "delay list is missing; the queue redelivers messages", {
+    const text = "the index of a queue's delayed messages is missing; messages will be redelivered";
+    this.parts.logger.log("warn", text, {
       partition: this.name,
       offset: state.start,
     });
@@ -335,9 +346,12 @@ export class PartitionQueues {
     this.changed();
   }
 
-  /** ⛔ Restarts all queues at the log start offset after their state was lost. `latest` would skip the backlog. */
+  /**
+   * Restarts all queues after their state was lost. ⛔ They start at the log start offset, because starting at `latest`
+   * would skip the backlog.
+   */
   #reinitialize(): void {
-    const { first } = this.mustFindEndOffsets();
+    const { first } = this.readableRange();
     const queues = this.parts.metadata.state.queues.of(topicOfPartition(this.name));
     this.#states = new Map(queues.values().map(({ id }) => [id, QueueState.at(first)]));
     this.changed();
@@ -345,7 +359,7 @@ export class PartitionQueues {
 
   /** Schedules a state record after an in-memory change. The write is retried until it commits. */
   changed(): void {
-    this.#mustWrite();
+    this.#pendingWrite();
     if (!this.#isWriting) this.#writeAll();
   }
 
@@ -357,7 +371,7 @@ export class PartitionQueues {
    */
   async commit(): Promise<void> {
     if (this.#hasEnded) throw this.#notLeading();
-    const { promise } = this.#mustWrite();
+    const { promise } = this.#pendingWrite();
     this.changed();
     if (await withLimit(this.parts.clock, COMMIT_MS_MAX, promise)) return;
     throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
@@ -366,11 +380,11 @@ export class PartitionQueues {
   /** Persists leases before the segment closes. ⛔ Otherwise every restart would redeliver in-flight messages. */
   handOver(): void {
     const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());
-    if (changed.length > 0) this.#mustWrite();
+    if (changed.length > 0) this.#pendingWrite();
     if (this.#next !== null) this.#write().then(() => this.#next && this.changed());
   }
 
-  #mustWrite(): PromiseWithResolvers<void> {
+  #pendingWrite(): PromiseWithResolvers<void> {
     if (this.#next !== null) return this.#next;
     this.#next = Promise.withResolvers();
     this.#next.promise.catch(() => {});
@@ -394,7 +408,7 @@ export class PartitionQueues {
     const waiting = this.#next!;
     this.#next = null;
     try {
-      const { number, queues } = this.mustLead(), at = this.now();
+      const { number, queues } = this.requireLeader(), at = this.now();
       for (const queue of this.#queues.values()) queue.beforeRecord(at);
       // ⛔ A list and the first record that references it are appended atomically. A retry includes the list again.
       const lists = this.#lists(), unsaved = lists.filter((list) => list.unsaved !== null);
@@ -424,7 +438,7 @@ export class PartitionQueues {
         );
         if (this.#hasEnded) return false;
         this.parts.stateJob.failed(error, this.name);
-        this.#mustWrite();
+        this.#pendingWrite();
       } else if (this.#hasEnded) waiting.reject(error);
       else if (this.#next === null) this.#next = waiting;
       else waiting.resolve((this.#next as PromiseWithResolvers<void>).promise);
@@ -437,7 +451,8 @@ export class PartitionQueues {
     { at, listsFrom, parts }: { at: CurrentTime; parts: Uint8Array[]; listsFrom: number | null },
   ): Promise<void> {
     const place = log.nextLocation(parts.length);
-    // ⛔ QS1: a delta must directly follow its base record. A new segment lacks that, and a failed append removes it.
+    // ⛔ QS1: a delta must directly follow the record that it is based on. That record is missing in a new segment and
+    // after a failed append, so a snapshot is written in those cases.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;
     const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });

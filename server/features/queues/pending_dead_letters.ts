@@ -33,14 +33,14 @@ export interface PendingDeadLetters {
   readonly next: number | null;
 }
 
-/** A queue, its dead-letter topic, and the user whose memory share is charged for the reads. */
+/** A queue, its dead-letter topic, and the user that is charged for the memory of the reads. */
 export interface DeadLetterSearch {
   readonly queue: QueueInfo;
   readonly topic: string;
   readonly quotaOwner: string;
 }
 
-/** Reads one page, starting at offset `from` of the dead-letter topic. `report` determines which ones are pending. */
+/** Reads one page, starting at offset `from` of the dead-letter topic. `report` identifies the pending dead letters. */
 export async function listPendingDeadLetters(
   routes: Routes,
   { from, quotaOwner, queue, report, topic }: DeadLetterSearch & {

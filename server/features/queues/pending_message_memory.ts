@@ -1,8 +1,10 @@
 /**
- * Limits a node's memory for pending messages: those that are acquired, due, archiving, or delayed outside delay lists.
+ * Limits a node's memory for pending queue messages: those that are acquired, due, waiting to be dead-lettered, or
+ * delayed and not yet moved to disk (`delay_lists.ts`).
  *
- * The limit counts messages, not runs. Acknowledgements can split a run into single messages, and are never rejected
- * for lack of memory. So acquisition reserves memory for the worst case.
+ * A queue stores consecutive messages in the same state as one range, called a run. The limit still counts messages,
+ * because acknowledgements can split a run into single messages, and are never rejected for lack of memory. So
+ * acquisition reserves memory for the worst case.
  *
  * @module
  */
@@ -10,10 +12,10 @@
 import { Shares } from "../../quotas/mod.ts";
 import { SpanMemory } from "./span_memory.ts";
 
-/** Memory of a single-message run, including its lease and its persisted image, in bytes. */
+/** Memory of a single-message run, including its lease and the copy of its last persisted state, in bytes. */
 export const PENDING_MESSAGE_BYTES = 200;
 
-/** Fraction of the memory that is reserved for gaps. Ended leases get the same fraction. */
+/** Fraction of the memory that is reserved for offset gaps (`gap_scanner.ts`). Ended leases get the same fraction. */
 const SPANS_FRACTION = 1 / 14;
 
 /** Accounts for a node's pending messages and spans, with a fair share per user. `LeaderQueue` calls it. */
@@ -41,8 +43,9 @@ export class PendingMessageMemory {
   }
 
   /**
-   * Returns how many more messages a queue may hold in a partition where it has `held`. ⛔ QS4: with none, it may always
-   * hold one, so that other partitions and queues can't starve it.
+   * Returns how many more messages a queue may keep in memory in a partition where it already has `held`. ⛔ A queue
+   * with no messages may always add one message, so that other partitions and queues can't starve it (rule QS4 in
+   * docs/internals/queue-rules.md).
    */
   capacityFor(owner: string, held: number): number {
     return Math.max(this.#shares.capacityFor(owner), held === 0 ? 1 : 0);

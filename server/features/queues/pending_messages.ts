@@ -20,9 +20,11 @@ const READS_MAX = 4;
 const DECODER = new TextDecoder();
 
 /**
- * Returns the first waiting, delayed and acquired messages. Messages in delay lists are omitted.
+ * Returns the first waiting, delayed and acquired messages. Omits delayed messages that were moved to disk
+ * (`delay_lists.ts`).
  *
- * New messages are moved into runs, so that the operator can release or reject them. That doesn't affect delivery.
+ * New messages are added to the queue's in-memory state, so that the operator can release or reject them. That doesn't
+ * affect delivery.
  */
 export async function pendingMessages(
   partition: PartitionQueues,
@@ -32,7 +34,7 @@ export async function pendingMessages(
   for (let turn = 0; turn < READS_MAX; turn++) {
     const { next: first } = state.stored, at = partition.now();
     const count = Math.min(LISTED_MAX - state.counts(at).due, state.capacity);
-    const end = Math.min(partition.mustFindEndOffsets({ isUncommitted }).end, first + count);
+    const end = Math.min(partition.readableRange({ isUncommitted }).end, first + count);
     if (end <= first) break;
     const wanted = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
     const reading = { ...wanted, aheadEnd: end, hasBatch: false, isUncommitted };
@@ -60,7 +62,7 @@ export async function pendingMessages(
   const listed: PendingMessage[] = [];
   for (const entry of shown) {
     const { offset } = entry;
-    if (offset < partition.mustFindEndOffsets().first) continue;
+    if (offset < partition.readableRange().first) continue;
     await readMessages(routes, name, { offset, count: 1 }).then(({ messages: [message] }) => {
       if (message?.offset !== offset) return; // compaction has removed the message
       listed.push({

@@ -16,7 +16,7 @@ export interface AcquireRequest
     Pick<Lease, "holder" | "isPortable" | "session" | "takeId" | "worker"> {
   /** The lease duration, or `null` for the queue's setting. */
   readonly leaseMs: number | null;
-  /** Whether the worker holds messages from other deliveries. If so, it receives none that must be delivered alone. */
+  /** Whether the worker still holds other messages. If so, it receives no message that must be delivered alone. */
   readonly isBusy?: boolean | undefined;
   /** Lets the caller borrow the read buffer if the leader is local. The caller must call `release` to return it. */
   readonly onBorrowed?: ((release: () => void) => void) | undefined;
@@ -31,7 +31,7 @@ export interface AcquiredMessages extends StoredRecords {
   readonly spans: readonly AcquiredSpan[];
   /** The size that counts toward the request's `bytesMax`. */
   readonly sizeBytes: number;
-  /** Maximum number of messages in the entire delivery that contains these. */
+  /** Maximum number of messages in the whole response that contains these messages (`delivery.ts`). */
   readonly deliveryMax: number;
   /** Whether the message must be delivered alone and, as far as this leader has seen, its previous lease expired. */
   readonly isAfterExpiry: boolean;
@@ -40,7 +40,7 @@ export interface AcquiredMessages extends StoredRecords {
 /** A take request for the partitions that one node leads. */
 export interface LocalTakeRequest extends AcquireRequest {
   readonly id: number;
-  /** The requesting user. See `LeaderQueue.payer`. */
+  /** The requesting user. See `LeaderQueue.quotaOwner`. */
   readonly quotaOwner: string;
   /** The partition indexes, or `null` for all. */
   readonly partitions: readonly number[] | null;
@@ -92,7 +92,7 @@ export interface PendingMessage {
 export interface QueueTarget {
   readonly id: number;
   readonly partition: string;
-  /** The requesting user. See `LeaderQueue.payer`. */
+  /** The requesting user. See `LeaderQueue.quotaOwner`. */
   readonly quotaOwner: string;
 }
 
@@ -102,7 +102,7 @@ export interface QueueNumbers {
   readonly waiting: number;
   readonly acquired: number;
   readonly delayed: number;
-  /** Number of archiving messages, whose dead letters aren't written yet. */
+  /** Number of messages that have failed permanently, and whose dead letters aren't written yet. */
   readonly archiving: number;
   /** Number of dead letters that have not been redriven. */
   readonly deadLetters: number;

@@ -62,7 +62,7 @@ export class QueueMeter {
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_queue_lost_messages_total: counter(
-        "Messages that were deleted before they were acknowledged.",
+        "Queue messages that were deleted before they were acknowledged.",
         () => this.#parts.led.lost,
       ),
     }),
@@ -72,7 +72,7 @@ export class QueueMeter {
       walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
       walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
       walrus_queue_redeliveries: gauge(
-        "Redeliveries since the queue was created. The count moves with partition leadership, so sum over all nodes.",
+        "Redeliveries since the queue was created. Each node counts the partitions it leads, so sum over all nodes.",
         (row) => row.retried,
       ),
       walrus_queue_dead_letter_messages: gauge(
@@ -84,7 +84,7 @@ export class QueueMeter {
         (row) => row.oldestMs / 1000,
       ),
       walrus_queue_blocked: gauge(
-        "1 if the queue is full, can't dead-letter, or may lose delayed messages.",
+        "1 if the queue has stopped delivering new messages, can't write dead letters, or may lose delayed messages.",
         isBlocked,
       ),
     }),

@@ -31,7 +31,7 @@ export const HELD_DATE_MS = 253_402_300_799_000;
 const REMAINDER_BYTES_MAX = 2 * READ_BYTES_MAX;
 /** Maximum age of a cached remainder, in milliseconds. Compaction may remove its messages. */
 const REMAINDER_AGE_MS_MAX = 2000;
-/** Maximum number of borrowed read buffers. A client that doesn't read its responses pins a megabyte for each. */
+/** Maximum number of borrowed read buffers. Each response that a slow client hasn't read pins a 1 MB buffer. */
 const BORROWED_MAX = 16;
 /** Minimum size to borrow, in bytes. Smaller results are copied. */
 const BORROWED_BYTES_MIN = 64 * 1024;
@@ -39,7 +39,7 @@ const BORROWED_BYTES_MIN = 64 * 1024;
 const MESSAGE_BYTES_ESTIMATE = 4096;
 /** Minimum size of a batch to filter, in bytes. A smaller batch is faster to copy in full. */
 const LARGE_BATCH_BYTES = 32 * 1024;
-/** Upper bound for the size of a log record, excluding its batch. */
+/** Upper bound for the overhead that a log record adds to its record batch, in bytes. */
 const RECORD_HEADROOM_BYTES = 32;
 
 const NOTHING_LOST: readonly Span[] = [];
@@ -96,7 +96,7 @@ interface Remainder extends StoredRecords {
   readonly readMs: number;
 }
 
-/** Remainders, keyed by queue. ⛔ A read removes its remainder from the cache, so that eviction can't free it in use. */
+/** Cached remainders, by queue. ⛔ A read takes its remainder out of the cache, so it isn't evicted while in use. */
 const QUEUE_REMAINDERS: RangeKind<Remainder> = {
   isRemote: false,
   expiryMs: 1000,
@@ -105,9 +105,9 @@ const QUEUE_REMAINDERS: RangeKind<Remainder> = {
 };
 
 /**
- * Reads the log for all queues on a node. One read costs as much as delivering hundreds of messages, and a worker may
- * request only one. So it reads ahead, and serves the next worker from the remainder in the read cache. If the cache is
- * full, it reads only the requested messages.
+ * Reads the log for all queues on a node. One read costs as much as delivering hundreds of messages, but a worker may
+ * request a single message. So this class reads ahead, and serves the next worker from the remainder in the read cache.
+ * If the cache is full, it reads only the requested messages.
  */
 export class QueueReads {
   readonly #routes: Routes;
@@ -181,7 +181,7 @@ export class QueueReads {
         left = { ...left, bytes: bytes.subarray(last), firstOffset: lastOffset };
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
-      // Don't cache a read with holes, because a remainder doesn't record them.
+      // Don't cache a read that spans offsets lost in a restore, because a remainder doesn't record those offsets.
       release: () =>
         isAhead && lost.length === 0 && !isLarge
           ? void cache.put(QUEUE_REMAINDERS, { key: queue, value: left, priority: "prefetch" })

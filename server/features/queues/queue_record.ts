@@ -2,6 +2,9 @@
  * The format of state records, the control records that persist a partition's queues. Each is a delta from the previous
  * record. A snapshot is a delta from the empty state, so a snapshot and its deltas can be concatenated and decoded.
  *
+ * A run is a range of consecutive messages in the same state (`queue_state.ts`). A delay list is an on-disk index of
+ * delayed messages (`delay_lists.ts`). A splice is an edit that replaces some of the previous record's runs.
+ *
  * Numbers are unsigned LEB128 varints. Each changed queue has these fields:
  *
  * | section | field | notes |
@@ -28,14 +31,14 @@
 
 import { ByteReader, ByteWriter, MalformedError } from "../../../world/mod.ts";
 import { readVarint, writeVarint } from "../../common/mod.ts";
-import { dateAfter, QueueState, type StoredQueue } from "./queue_state.ts";
+import { QueueState, type StoredQueue, wallTimeAfter } from "./queue_state.ts";
 import type { CurrentTime, Run } from "./queue_types.ts";
 
 const HAS_TOTALS = 1, HAS_DEAD_LETTERS = 2, HAS_LISTS = 4, HAS_RUNS = 8;
 const DUE = 0, DELAYED = 1, ACQUIRED = 2, ARCHIVING = 3;
 /** The fields of section 1, in order. */
 const TOTALS = ["next", "retried", "dead", "lost"] as const;
-/** Maximum number of causes, and of worker names, per queue in one record. Thousands of runs may each have one. */
+/** Maximum number of failure causes, and of worker names, per queue in a record. Further runs get an empty string. */
 const TEXTS_MAX = 64;
 
 /** The field values of a section, in order. */
@@ -227,7 +230,7 @@ function writeRun(
   const kind = kindOf(run);
   writeVarint(writer, 4 * run.attempts + kind);
   if (kind === ACQUIRED) {
-    writeVarint(writer, Math.max(0, dateAfter(at, run.lease!.untilMs - at.nowMs)));
+    writeVarint(writer, Math.max(0, wallTimeAfter(at, run.lease!.untilMs - at.nowMs)));
     writer.string(run.lease!.holder).string(texts.workers++ < TEXTS_MAX ? run.lease!.worker : "");
   } else if (kind !== DUE) writeVarint(writer, run.dateMs);
   if (kind === ARCHIVING) writer.string(texts.causes++ < TEXTS_MAX ? run.cause! : "");

@@ -31,9 +31,9 @@ export interface SeekChange {
 /**
  * Returns the report of one partition, or of all partitions if `index` is `null`.
  *
- * @throws {UnavailableError} if a report is missing. That makes it unlikely that an operation is applied partially.
+ * @throws {UnavailableError} if a report is missing. Failing early makes a partially applied operation unlikely.
  */
-export function mustHaveReports(
+export function requireReports(
   { partitions, topic, unavailable }: QueueReport,
   index: number | null,
 ): readonly PartitionQueueReport[] {
@@ -46,7 +46,7 @@ export function mustHaveReports(
 }
 
 /** @throws {InvalidSettingError} if the target is an offset and there are several partitions. */
-export function mustBeUnambiguous(to: SeekTarget, partitionCount: number): void {
+export function validateSeekTarget(to: SeekTarget, partitionCount: number): void {
   if (typeof to === "string" || "timeMs" in to || partitionCount === 1) return;
   throw new InvalidSettingError(
     `seeking to an offset requires a partition: the topic has ${partitionCount} partitions`,

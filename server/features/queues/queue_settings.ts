@@ -148,7 +148,8 @@ export const GROUP_SETTINGS = defineSettings("group", {
 
 /** The effective settings of one queue. */
 export class QueueSettings implements QueuePolicy {
-  readonly given: SettingValues;
+  /** The settings that were configured explicitly. */
+  readonly overrides: SettingValues;
   readonly attemptsMax: number;
   readonly acquiredMax: number;
   readonly leaseMs: number;
@@ -161,9 +162,9 @@ export class QueueSettings implements QueuePolicy {
 
   constructor(
     queue: Pick<QueueInfo, "isShareGroup" | "name" | "topic">,
-    { given, random }: { given: SettingValues; random: Pick<Random, "nextU32"> },
+    { overrides, random }: { overrides: SettingValues; random: Pick<Random, "nextU32"> },
   ) {
-    this.given = given;
+    this.overrides = overrides;
     this.#defaults = queue.isShareGroup ? {} : {
       [GROUP_SETTINGS.start.name]: "earliest",
       [GROUP_SETTINGS.backoff.name]: "exponential",
@@ -179,11 +180,11 @@ export class QueueSettings implements QueuePolicy {
   }
 
   valueOf<Value>(setting: Setting<Value> & { readonly default: Value }): Value {
-    return valueOf(setting, setting.name in this.given ? this.given : this.#defaults);
+    return valueOf(setting, setting.name in this.overrides ? this.overrides : this.#defaults);
   }
 
   describe(): DescribedSetting[] {
-    return describeSettings(GROUP_SETTINGS, { group: this.given, default: this.#defaults });
+    return describeSettings(GROUP_SETTINGS, { group: this.overrides, default: this.#defaults });
   }
 
   delayMs(attempts: number): number {

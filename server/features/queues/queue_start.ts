@@ -20,13 +20,14 @@ export async function startOffsetOf(
   { createdMs, fromMs }: Pick<QueueInfo, "createdMs" | "fromMs">,
 ): Promise<number> {
   const { name, parts: { dates, routes } } = partition;
-  const { end, first } = partition.mustFindEndOffsets();
+  const { end, first } = partition.readableRange();
   const offsetAt = async (timeMs: number) =>
     (await routeOffsetAt(routes, name, timeMs, { stopsAtHole: true }))?.offset ?? end;
   if (fromMs !== null) return fromMs === 0 ? first : Math.min(end, await offsetAt(fromMs));
   if (dates().latestMs < createdMs + PROMPT_START_MS) return end;
-  // ⛔ O5: the leader was down or slow, so messages may have been written since the queue was created. Start in the
-  // segment that was open at that time. Producers choose timestamps, so they are trusted only within that segment.
+  // ⛔ The leader was down or slow, so messages may have been written since the queue was created. Start in the segment
+  // that was open at that time. Producers choose timestamps, so timestamps are trusted only within that segment (rule
+  // O5 in docs/internals/queue-rules.md).
   const openThen = (segments: readonly SegmentInfo[]) =>
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)

@@ -16,6 +16,8 @@
  * A worker can return a message that it hasn't started to process, which doesn't count as a delivery attempt. An
  * acknowledgement after lease expiry is valid as long as the message is still waiting.
  *
+ * Rules O8, Q19, Q20 and Q21 are defined in docs/internals/queue-rules.md.
+ *
  * @module
  */
 
@@ -45,12 +47,12 @@ const DEAD_LETTER_TOPICS_MAX = 8;
 /** Due messages at most this many offsets apart are fetched in one read. */
 const NEAR_OFFSETS = 32;
 
-/** Up to this many messages with an expired lease stay out of delay lists, if their backoff ends within this time. */
+/** Limits for {@link QueueState.overdueRuns}: the number of messages, and their remaining backoff in milliseconds. */
 const OVERDUE_MAX = WAITING_MAX / 2;
 const OVERDUE_DELAY_MS_MAX = 120_000;
 
 /** Returns the wall-clock time after `ms`. ⛔ It adds the clock uncertainty, so the next leader never delivers early. */
-export function dateAfter({ dateMs, clockUncertaintyMs }: CurrentTime, ms: number): number {
+export function wallTimeAfter({ dateMs, clockUncertaintyMs }: CurrentTime, ms: number): number {
   return Math.ceil(dateMs + (clockUncertaintyMs?.() ?? 0) + ms);
 }
 
@@ -172,7 +174,7 @@ export class QueueState {
     return Math.max(0, Math.min(WAITING_MAX - this.unacquired, this.heldMax - this.#listed));
   }
 
-  /** Whether the last {@link take} stopped at a message that needs a smaller delivery. The next one starts with it. */
+  /** Whether the last {@link take} stopped at a message that needs a smaller delivery. The next call starts there. */
   get isDeferred(): boolean {
     return this.#isDeferred;
   }
@@ -238,8 +240,8 @@ export class QueueState {
       left -= end - run.first;
       delivered += end - run.first;
       acquired.push({ first: run.first, end, attempt: run.attempts + 1 });
-      const given = { ...run, end, dateMs: 0, lease: wanted.lease };
-      return end === run.end ? [given] : [given, { ...run, first: end }];
+      const leased = { ...run, end, dateMs: 0, lease: wanted.lease };
+      return end === run.end ? [leased] : [leased, { ...run, first: end }];
     };
     const { stored } = this;
     let after = read.first;
@@ -310,7 +312,8 @@ export class QueueState {
     { action, holder }: Acknowledgement,
     { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
   ): boolean {
-    // ⛔ Q20: valid only while the message is waiting. Otherwise another worker has it, or it may be dead-lettered.
+    // ⛔ Q20: a late acknowledgement is valid only while the message is waiting. Otherwise another worker has acquired
+    // the message, or it may have been dead-lettered.
     const isFree = run !== undefined && isWaiting(run);
     if (isFree && run.expiredLease?.holder === holder) return true;
     const ending = history.endingOf(offset);
@@ -320,7 +323,7 @@ export class QueueState {
     // ⛔ Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still be delivered.
     const { lists, next } = this.stored;
     const mayBeListed = lists.some(({ lowestOffset }) => lowestOffset <= offset);
-    return offset < next && !mayBeListed && !history.mayBeDead(offset);
+    return offset < next && !mayBeListed && !history.mayBeDeadLettered(offset);
   }
 
   /** Applies an acknowledgement. Returns false and changes nothing if it fails {@link isValid}. */
@@ -359,13 +362,13 @@ export class QueueState {
       }
       // ⛔ Q19: the worker didn't process the message, so no attempt is counted.
       if (action === "return") {
-        return [{ ...held, lease: null, dateMs: ms ? dateAfter(at, ms) : 0 }];
+        return [{ ...held, lease: null, dateMs: ms ? wallTimeAfter(at, ms) : 0 }];
       }
       if (isLate && action === "release") {
         return [{
           ...run,
           expiredLease: undefined,
-          dateMs: ms ? dateAfter(at, ms) : ms ?? run.dateMs,
+          dateMs: ms ? wallTimeAfter(at, ms) : ms ?? run.dateMs,
         }];
       }
       const cause = reason ?? `${action === "reject" ? "rejected" : "released"} by the worker`;
@@ -420,7 +423,8 @@ export class QueueState {
   /**
    * Releases the messages of a gracefully closed share session. Returns whether there were any.
    *
-   * ⛔ Q19: the protocol doesn't report which messages were processed. So only a message's first few closes are free.
+   * ⛔ Q19: the protocol doesn't report which messages were processed. So after {@link FREE_CLOSES_MAX} closes, each
+   * further close counts as a delivery attempt of the message.
    */
   closeSession(session: string, now: { at: CurrentTime; policy: QueuePolicy }): boolean {
     const acquiredBefore = this.#acquired;
@@ -469,7 +473,7 @@ export class QueueState {
     if (!isLast && attempts < policy.attemptsMax) {
       this.stored.retried += run.end - run.first;
       const delayMs = ms ?? policy.delayMs(attempts);
-      return [{ ...failed, dateMs: delayMs > 0 ? dateAfter(at, delayMs) : 0 }];
+      return [{ ...failed, dateMs: delayMs > 0 ? wallTimeAfter(at, delayMs) : 0 }];
     }
     this.stored.dead += run.end - run.first;
     this.#ended.recordDeadLetter(run);
@@ -532,7 +536,10 @@ export class QueueState {
     return run !== undefined && run.first <= offset ? run : undefined;
   }
 
-  /** Returns the delayed runs that stay out of delay lists, where a late acknowledgement couldn't find them. */
+  /**
+   * Returns the runs that are in backoff after a lease expiry. They stay in memory, because a late acknowledgement
+   * couldn't find them in a delay list.
+   */
   overdueRuns({ dateMs }: CurrentTime): Run[] {
     let count = 0;
     return this.stored.runs.filter((run) =>
@@ -541,7 +548,10 @@ export class QueueState {
     );
   }
 
-  /** Removes and returns the delayed runs. ⛔ Only those: a list would redeliver a message that is accepted later. */
+  /**
+   * Removes and returns the delayed runs, for a new delay list. ⛔ All other runs stay, because a list is immutable and
+   * would redeliver a message that a worker accepts later.
+   */
   removeDelayed(at: CurrentTime): Run[] {
     const delayed: Run[] = [], expiredLease = new Set(this.overdueRuns(at));
     const { dateMs } = at;
@@ -582,7 +592,7 @@ export class QueueState {
   /**
    * Completes an archiving message. ⛔ Call it only after the dead letter is committed.
    *
-   * @param letter The location of the dead letter, or `null` if dead-lettering is disabled.
+   * @param deadLetter The location of the dead letter, or `null` if dead-lettering is disabled.
    */
   archive(
     offset: number,
@@ -608,7 +618,7 @@ export class QueueState {
 
   /**
    * Makes a completed message available again, with its delivery count reset. Returns "later" if there is no capacity
-   * or the message is still archiving. ⛔ In that case it would be completed right afterwards, and so be lost.
+   * or the message is still archiving. ⛔ An archiving message is about to be completed, which would undo the redrive.
    */
   restore(offset: number): "done" | "needless" | "later" {
     const run = this.runAt(offset);

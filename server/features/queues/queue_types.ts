@@ -28,7 +28,10 @@ export interface Lease {
   readonly isPersistent: boolean;
 }
 
-/** Consecutive pending messages in one state: acquired if `lease` is set, archiving if `cause` is set, else waiting. */
+/**
+ * Consecutive pending messages in the same state. They are acquired if `lease` is set, archiving (about to be
+ * dead-lettered) if `cause` is set, and otherwise waiting.
+ */
 export interface Run extends Span {
   /** Number of completed delivery attempts. */
   readonly attempts: number;
@@ -68,7 +71,7 @@ export interface ListKey {
   readonly first: number;
 }
 
-/** The descriptor of one delay list in a state record. */
+/** The descriptor of a delay list, which is an on-disk index of delayed messages (`delay_lists.ts`). */
 export interface StoredList {
   /** The location of part 0. */
   segment: number;

@@ -1,6 +1,8 @@
 /**
  * The queue API, `broker.queues`. It runs on any node, and routes requests to the partition leaders.
  *
+ * Rule Q19 is defined in docs/internals/queue-rules.md.
+ *
  * @module
  */
 
@@ -51,10 +53,10 @@ import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
 import {
   findSeekChange,
-  mustBeUnambiguous,
-  mustHaveReports,
+  requireReports,
   type SeekChange,
   type SeekTarget,
+  validateSeekTarget,
 } from "./queue_seek.ts";
 import { GROUP_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
@@ -70,8 +72,9 @@ const UNAVAILABLE_TIMEOUT_MS = REQUEST_TIMEOUT_MS;
 /** Backoff between those retries. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /**
- * Retry delays for a member that must first acknowledge other messages, in milliseconds. The first covers
- * acknowledgements in the same request. Then the response is empty, because later ones are queued behind this fetch.
+ * Retry delays for a member that must first acknowledge other messages, in milliseconds. The first delay covers
+ * acknowledgements in the same request. After the last delay the fetch returns no messages, because the member's
+ * further acknowledgements are queued behind it.
  */
 const ISOLATION_WAITS_MS = [2, 50];
 /** Maximum wait for another node once a request has messages, in milliseconds. Their leases are already running. */
@@ -82,7 +85,7 @@ const PARTITION_LIMIT = { concurrency: 64 };
 const LISTED_PARTITIONS_MAX = 4;
 const INDEPENDENT_ACKS = { isAllOrNothing: false };
 
-/** The user whose fair share and quota are charged for what the call creates and stores. Default: none. */
+/** The user whose quotas are charged for what the call creates and stores. Default: none. */
 export interface Owned {
   readonly owner?: string;
 }
@@ -384,7 +387,7 @@ export class Queues {
 
   /** Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the source topic. */
   async redriveMessages(name: QueueName, { mayAppend = true } = {}): Promise<RedriveResult> {
-    const reports = mustHaveReports(await this.#reportOf(name), null);
+    const reports = requireReports(await this.#reportOf(name), null);
     const results = await mapConcurrently(
       reports.filter(({ deadLetters }) => deadLetters > 0),
       ({ partition }) =>
@@ -416,7 +419,7 @@ export class Queues {
   /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
   async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
     const search = await this.#deadLetterSearchOf(name), report = await this.#reportOf(name);
-    mustHaveReports(report, null);
+    requireReports(report, null);
     return await listPendingDeadLetters(this.#parts.routes, { ...search, report, from });
   }
 
@@ -428,7 +431,7 @@ export class Queues {
 
   /** Drops all waiting and delayed messages, and returns their initial count. Acquired messages are not affected. */
   async purge(name: QueueName): Promise<number> {
-    const reports = mustHaveReports(await this.#reportOf(name), null)
+    const reports = requireReports(await this.#reportOf(name), null)
       .filter(({ end, start }) => start < end);
     await this.#changeAll(
       reports,
@@ -448,8 +451,8 @@ export class Queues {
     name: QueueName,
     { isDryRun, partition, to }: { to: SeekTarget; partition: number | null; isDryRun: boolean },
   ): Promise<SeekChange[]> {
-    const reports = mustHaveReports(await this.#reportOf(name), partition);
-    mustBeUnambiguous(to, reports.length);
+    const reports = requireReports(await this.#reportOf(name), partition);
+    validateSeekTarget(to, reports.length);
     const changes = await mapConcurrently(
       reports,
       (report) => findSeekChange(this.#parts.routes, { topic: name.topic, report, to }),
@@ -530,12 +533,13 @@ export class Queues {
     const info = this.#find(name) ??
       await this.#create(name, { isShareGroup, isExplicit: true, owner });
     if (isShareGroup || info.fromMs !== null) return;
-    // ⛔ The caller expects all later messages to be delivered. A leader that starts late has to rely on timestamps.
+    // ⛔ The caller expects all later messages to be delivered, so every leader must record its start offset now. A
+    // leader that does so later can only estimate the offset from timestamps.
     const [report] = await this.#reportsOf([info]);
     if (report!.unavailable === 0) return;
     throw new UnavailableError(
       `${report!.unavailable} partitions of ${name.topic} are unavailable: ` +
-        "the queue may not have a start offset in them yet",
+        `queue ${name.queue} may not have a start offset in them yet`,
     );
   }
 
@@ -548,13 +552,13 @@ export class Queues {
     },
   ): Promise<QueueInfo> {
     const { clock, dates, logger, routes } = this.#parts;
-    const mustBeAllowed = () => {
+    const validateAutoCreate = () => {
       const rejection = isExplicit
         ? null
         : this.rejectionOf({ queue: name, topic }, { isShareGroup });
       if (rejection !== null) throw new UnknownQueueError(rejection);
     };
-    mustBeValidName(name);
+    validateQueueName(name);
     if (isInternal(topic)) throw new UnknownTopicError(topic);
     // ⛔ The settings determine the start offset, and may just have been changed through another node.
     await routes.refresh(`queue ${name} not found in local metadata`);
@@ -563,7 +567,7 @@ export class Queues {
     const promptUntilMs = clock.nowMs() + PROMPT_START_MS;
     const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
     if (this.#find({ queue: name, topic }) === undefined) {
-      mustBeAllowed();
+      validateAutoCreate();
       const onProposed = this.#reserveCapacity({
         name,
         owner,
@@ -581,7 +585,7 @@ export class Queues {
         createdMs,
         isExplicit,
       }).finally(onProposed);
-      mustBeAllowed(); // the queue may have been created and deleted in the meantime
+      validateAutoCreate(); // the queue may have been created and deleted in the meantime
       if (!isExplicit) logger.log("info", "auto-created a queue", { topic, queue: name });
     }
     const info = this.#find({ queue: name, topic });
@@ -624,9 +628,9 @@ export class Queues {
     const { led, metadata, random } = this.#parts;
     const info = this.#find(name);
     if (info !== undefined) return led.settingsOf(info);
-    const given = metadata.state.queues.settings.get(name.queue)?.settings ?? {};
+    const overrides = metadata.state.queues.settings.get(name.queue)?.settings ?? {};
     return new QueueSettings({ name: name.queue, topic: name.topic, isShareGroup }, {
-      given,
+      overrides,
       random,
     });
   }
@@ -650,7 +654,7 @@ export class Queues {
     changes: Readonly<Record<string, string | null>>,
     { owner = "", chooser = owner || null }: Owned & WithAuthorizer = {},
   ): Promise<void> {
-    mustBeValidName(name);
+    validateQueueName(name);
     const before = await this.explicitSettings(name);
     // Setting the same value again makes this user the one whose ACLs authorize it.
     const confirmed = (this.#parts.metadata.state.queues.settings.get(name)?.choices ?? [])
@@ -755,10 +759,10 @@ function isAborted({ aborted }: AbortSignal): boolean {
   return aborted;
 }
 
-function mustBeValidName(name: string): void {
+function validateQueueName(name: string): void {
   if (name.length > 0 && name.length <= QUEUE_NAME_CHARS_MAX) return;
   throw new InvalidSettingError(
-    `invalid queue name: expected 1 to ${QUEUE_NAME_CHARS_MAX} characters`,
+    `invalid queue name length ${name.length}: expected 1 to ${QUEUE_NAME_CHARS_MAX} characters`,
   );
 }
 

@@ -35,7 +35,7 @@ export interface QueuesRecord {
 export class RecordChain {
   readonly #images: Map<number, QueueImage> = new Map();
   #snapshotBytes = 0;
-  /** The fraction of the next snapshot that deltas have prepaid. The chain ends when it reaches 1. */
+  /** Fraction of the next snapshot's size that was charged in advance, with the deltas. At 1, a snapshot is written. */
   #paid = 0;
 
   /** Size of the last snapshot, in bytes. */
@@ -53,7 +53,7 @@ export class RecordChain {
     { at, mayContinue }: { at: CurrentTime; mayContinue: boolean },
   ): QueuesRecord {
     const changes = this.#encodeChanges(queues, at);
-    // A new segment or leader needs a snapshot that was not prepaid, so each queue is charged for its own part.
+    // The snapshot for a new segment or leader was not charged in advance, so each queue is charged for its own bytes.
     if (!mayContinue) return this.#encodeSnapshot(at);
     if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;

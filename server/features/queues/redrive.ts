@@ -1,8 +1,10 @@
 /**
  * Redrive on the partition leader: makes one or all dead-lettered messages available again.
  *
- * The state record tracks the pending dead letters: all from offset `from` on, except those in `redriven`. That changes
- * atomically with the runs, so each dead letter is redriven once.
+ * The queue's state record tracks the pending dead letters: all from offset `from` on, except those in `redriven`. It
+ * is updated atomically with the queue's pending messages, so each dead letter is redriven once.
+ *
+ * Rule O6 is defined in docs/internals/queue-rules.md.
  *
  * @module
  */
@@ -82,7 +84,7 @@ export class Redrive {
       this.#redriveOne(reads, { topic, deadLetterOffset })
     );
     if (outcome === "unknown") return outcome;
-    // This only compacts the state. If it fails, the next call does it.
+    // This step only shrinks the persisted state. If it fails, the next redrive repeats it.
     await this.#repeat((reads) => this.#passRedriven(reads, topic)).catch(() => {});
     return outcome;
   }
@@ -108,12 +110,12 @@ export class Redrive {
   ): Promise<boolean> {
     const state = this.#state, all = state.stored.deadLetterRanges, known = all[0]!;
     const { end, deadLetters, next, stable } = await this.#readPending(reads, known);
-    const { first } = this.#partition.mustFindEndOffsets();
+    const { first } = this.#partition.readableRange();
     const copies = await this.#appendCopies(deadLetters, first);
     if (copies === null) return false;
     // Retry if a concurrent redrive, a new dead letter or a deletion has changed the state.
     if (
-      state.stored.deadLetterRanges !== all || this.#partition.mustFindEndOffsets().first > first
+      state.stored.deadLetterRanges !== all || this.#partition.readableRange().first > first
     ) {
       return true;
     }
@@ -127,7 +129,8 @@ export class Redrive {
       if (outcome !== "needless") result[outcome === "done" ? "redriven" : "deleted"]++;
       count = Math.max(0, count - 1);
     }
-    // Dead letters may be duplicated or deleted, so `count` is unreliable. Only the topic's end proves completion.
+    // Dead letters may be duplicated or deleted, so `count` is unreliable. The redrive is complete only when it has
+    // read to the end of the dead-letter topic.
     const isAtEnd = from >= next;
     if (isAtEnd) result.deleted += count;
     this.#replace(known, isAtEnd ? null : { ...known, from, count });
@@ -142,16 +145,17 @@ export class Redrive {
     const wanted = { topic, offset: deadLetterOffset, count: 1 };
     const { deadLetters: [deadLetter] } = await findDeadLetters(reads, this.#source, wanted);
     if (deadLetter === undefined) return "unknown";
-    const { first } = this.#partition.mustFindEndOffsets();
+    const { first } = this.#partition.readableRange();
     const copies = await this.#appendCopies([deadLetter], first);
     const known = this.#deadLettersWith(topic, deadLetterOffset);
     if (known === undefined) return "unknown"; // a concurrent call has redriven it
-    const outcome = copies === null || this.#partition.mustFindEndOffsets().first > first
+    const outcome = copies === null || this.#partition.readableRange().first > first
       ? "later"
       : this.#restore(deadLetter, { copies, first });
     if (outcome === "later") {
       throw new UnavailableError(
-        `the queue has no capacity for the message in ${this.#partition.name}: retry`,
+        `queue ${this.#source.queue.name} has no capacity for the redriven message in ` +
+          `${this.#partition.name}: retry`,
       );
     }
     const count = Math.max(0, known.count - 1);
@@ -199,7 +203,9 @@ export class Redrive {
     const offset = Math.max(known.from, first);
     if (offset >= stable) return { deadLetters: [], end: offset, next, stable };
     const { end, deadLetters } = await findDeadLetters(reads, this.#source, { topic, offset });
-    if (end === offset) throw new UnavailableError(`${topic} is temporarily unreadable`);
+    if (end === offset) {
+      throw new UnavailableError(`dead-letter topic ${topic} is temporarily unreadable`);
+    }
     const pending = deadLetters.filter(({ deadLetterOffset }) =>
       isPending(known, deadLetterOffset)
     );

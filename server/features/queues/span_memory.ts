@@ -1,6 +1,7 @@
 /**
- * Limits the memory for the auxiliary offset ranges of a node's queues: gaps and ended leases. A queue works without
- * them, with less precision, so it tracks fewer when memory is low.
+ * Limits the memory for the auxiliary offset ranges (spans) of a node's queues: gaps (`gap_scanner.ts`) and ended
+ * leases (`ended_leases.ts`). A queue works without these spans, only less precisely, so it tracks fewer of them when
+ * memory is low.
  *
  * @module
  */

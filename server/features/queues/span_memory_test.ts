@@ -42,7 +42,7 @@ function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
   return fake<PartitionQueues>({
     name: "t",
     now: () => ({ dateMs: 0 }),
-    mustFindEndOffsets: () => ({ first: 0, end }),
+    readableRange: () => ({ first: 0, end }),
     parts: {
       clock,
       reads: { read: (queue, name, range) => Promise.resolve(read(queue, name, range)) },

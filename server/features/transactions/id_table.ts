@@ -1,10 +1,10 @@
 /**
  * The coordinator's in-memory table of transactional ids, which reflects committed records only. Each owner has a fair
- * share of the memory. When that share is full, the owner's idle ids are evicted.
+ * share of the memory. When an owner has used up its share, its idle ids are evicted.
  *
  * Some applications, such as Flink's sink, create an id per checkpoint, and must not evict the ids of others. So idle
  * ids are classified by their number of transactions: none, one, or more. Eviction removes the longest-idle id of the
- * largest class. It can't prefer the lowest class, because a new id stays there until its first transaction begins.
+ * class with the most ids. It must not prefer ids without transactions, because every new id starts in that class.
  *
  * @module
  */

@@ -106,7 +106,8 @@ export class OneShotTransactions {
     if (key !== null) return await this.#commit(`$http/${user}/${key}`, transaction);
     const number = this.#free.pop() ?? ++this.#numbers;
     const result = await this.#commit(`$node/${user}/${this.#parts.nodeId}/${number}`, transaction);
-    // ⛔ Don't reuse the id after a failure. It may be blocked on a partition without a quorum, and would block others.
+    // ⛔ Reuse the id only after a success. After a failure, its transaction may be stuck on a partition without a
+    // quorum, and would block the next request that uses the id.
     this.#free.push(number);
     return result;
   }
@@ -180,7 +181,7 @@ export class OneShotTransactions {
   }
 }
 
-/** Maps a transient error before the commit to a retriable one. Even an append with an unknown outcome is aborted. */
+/** Maps a transient error before the commit to a retriable error. A retry is safe, because all appends are aborted. */
 function notCommitted(error: unknown): unknown {
   if (!TRANSIENT_CODES.has(errorCodeOf(error))) return error;
   const reason = (error as Error).message;

@@ -30,7 +30,7 @@ export class OpenTransactionShares {
   }
 
   /** @throws {UnavailableError} if the owner's fair share is full in one of the partitions. Producers retry. */
-  mustHaveCapacity(
+  requireCapacity(
     { name, saved: { owner } }: TransactionalId,
     added: Iterable<PartitionWithEpoch>,
   ): void {

@@ -95,7 +95,7 @@ export class TransactionCalls {
     return callCoordinator(this.#parts.routes, endpoint, args);
   }
 
-  async #mustHaveTopic(): Promise<void> {
+  async #ensureOffsetsTopic(): Promise<void> {
     const { register, routes } = this.#parts;
     if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
   }
@@ -104,13 +104,13 @@ export class TransactionCalls {
     transactionalId: string,
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }> {
-    await this.#mustHaveTopic();
+    await this.#ensureOffsetsTopic();
     return await this.#call(this.#rpc.init, transactionalId, start);
   }
 
   /** Adds a partition to a transaction, or verifies that it was added. Partition leaders call it. */
   readonly join: JoinTransaction = async (join) => {
-    await this.#mustHaveTopic();
+    await this.#ensureOffsetsTopic();
     return await this.#call(this.#rpc.join, join);
   };
 
@@ -131,27 +131,27 @@ export class TransactionCalls {
 
   /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
   abort(transactionalId: string): Promise<boolean> {
-    return this.#call(this.#rpc.abort, transactionalId).catch(ifUnused(false));
+    return this.#call(this.#rpc.abort, transactionalId).catch(ifNoOffsetsTopic(false));
   }
 
   /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null> {
-    return this.#call(this.#rpc.describe, transactionalId).catch(ifUnused(null));
+    return this.#call(this.#rpc.describe, transactionalId).catch(ifNoOffsetsTopic(null));
   }
 
   /** Returns the id whose open or completing transaction has this number, or `null`. */
   idOf(transaction: TransactionNumber): Promise<string | null> {
-    return this.#call(this.#rpc.idOf, transaction).catch(ifUnused(null));
+    return this.#call(this.#rpc.idOf, transaction).catch(ifNoOffsetsTopic(null));
   }
 
   /** Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and groups. */
   list(): Promise<readonly TransactionReport[]> {
-    return this.#call(this.#rpc.unfinished).catch(ifUnused([]));
+    return this.#call(this.#rpc.unfinished).catch(ifNoOffsetsTopic([]));
   }
 
   /** Returns the partitions in which the group has pending transactional offsets. ⛔ Call it before reading offsets. */
   pendingOf(groupId: string): Promise<readonly string[]> {
-    return this.#call(this.#rpc.pendingOf, groupId).catch(ifUnused([]));
+    return this.#call(this.#rpc.pendingOf, groupId).catch(ifNoOffsetsTopic([]));
   }
 
   /** Describes the producers of a partition. */
@@ -190,8 +190,8 @@ export class TransactionCalls {
   }
 }
 
-/** Returns an error handler that yields `none` if the offsets topic doesn't exist, so that no transaction ever ran. */
-function ifUnused<T>(none: T): (error: unknown) => T {
+/** Returns an error handler that yields `none` if the offsets topic doesn't exist, meaning no transaction ever ran. */
+function ifNoOffsetsTopic<T>(none: T): (error: unknown) => T {
   return (error) => {
     if (error instanceof UnknownTopicError) return none;
     throw error;

@@ -63,13 +63,13 @@ import {
 
 /** An idle transactional id expires after seven days, as in Kafka. */
 const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
-/** Maximum number of expired ids per append. This many maximum-length names fit into one. */
+/** Maximum number of expired ids per append. This many ids fit into an append even with maximum-length names. */
 const EVICTION_BATCH_SIZE = 4000;
-/** Maximum wait for the id's previous transaction to complete, in milliseconds. It avoids the client's backoff. */
+/** Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the client a retry. */
 const ENDING_WAIT_MS = 2000;
 /** Interval for checking timeouts and retrying failed transaction markers, in milliseconds. */
 const TICK_MS = 1000;
-/** Target size of an append, in bytes. The id that reaches it is the last one. */
+/** Target size of an append, in bytes. No more ids are added once it is reached. */
 const APPEND_BYTES = 256 * 1024;
 /** Bytes that a partition stores per transaction besides its batches: the begin and end records, and the marker. */
 const MARKER_BYTES = 200;
@@ -93,7 +93,7 @@ export interface TransactionOffsets {
   readonly member: MemberOfGeneration | null;
   /** The offsets. `from` is the expected committed offset, or `null` for none. Without `from`, there is no check. */
   readonly offsets: readonly (OffsetToCommit & { readonly from?: number | null })[];
-  /** The user whose memory share a new group is charged to. */
+  /** The user whose memory quota a new group is charged to. */
   readonly owner?: string;
   /** Whether the producer predates KIP-890, so that the transaction must already be open. Default: false. */
   readonly isOldProtocol?: boolean;
@@ -167,7 +167,7 @@ class Term {
   }
 
   /** Called when a changed copy of the id is discarded. Stops counting the partitions that the copy added. */
-  onUnwritten(name: string): void {
+  onDiscarded(name: string): void {
     const id = this.ids.get(name);
     this.ids.openShares.release(name);
     if (id?.isIdle === false) this.ids.openShares.add(id, id.saved.partitions.values());
@@ -179,7 +179,7 @@ class Term {
  * with {@link NotLeaderError} on other nodes.
  */
 export class TransactionCoordinator {
-  /** Number of idle ids that this node has evicted because their owner's memory share was full. */
+  /** Number of idle ids that this node has evicted because their owner reached its memory quota. */
   evictedIds = 0;
   readonly #parts: TransactionCoordinatorParts;
   readonly #log: SegmentOwner;
@@ -196,7 +196,7 @@ export class TransactionCoordinator {
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_transactional_id_evictions_total: counter(
-        "Idle transactional ids evicted because their user's memory share was full.",
+        "Idle transactional IDs evicted because the user reached its memory quota.",
         () => this.evictedIds,
       ),
     }),
@@ -279,7 +279,7 @@ export class TransactionCoordinator {
       join.transactionalId,
       join.mayAdd
         ? this.#adding(producer, [partition])
-        : (id) => id.mustBeOpen(producer, partition),
+        : (id) => id.requireOpen(producer, partition),
     );
   }
 
@@ -291,8 +291,8 @@ export class TransactionCoordinator {
     return (id, now) => {
       const { openShares } = this.#term.ids;
       const before = id.saved.partitions.size;
-      id.mustBeProducer(producer);
-      openShares.mustHaveCapacity(id, partitions);
+      id.validateProducer(producer);
+      openShares.requireCapacity(id, partitions);
       const transaction = id.add(producer, { partitions }, now);
       openShares.add(id, partitions);
       const markerBytes = MARKER_BYTES * (id.saved.partitions.size - before);
@@ -305,7 +305,7 @@ export class TransactionCoordinator {
    * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in the log wins,
    * regardless of the order in which transactions complete. So each pending offset records its position in the log.
    *
-   * @throws {PositionMovedError | OffsetPendingError} if a `from` doesn't match, or may not. The caller must abort.
+   * @throws {PositionMovedError | OffsetPendingError} if `from` is stale or a commit is pending. The caller must abort.
    * @throws {GroupError} if the member may not commit.
    */
   async addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]> {
@@ -315,13 +315,13 @@ export class TransactionCoordinator {
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
     const conditions = offsets.filter(({ from }) => from !== undefined);
     const errors = await this.#change(producer.transactionalId, (id, now) => {
-      if (isOldProtocol) id.mustBeOpen(producer, null);
-      else id.mustBeProducer(producer);
-      // ⛔ Validate in the turn of the append, so that any later owner of the partition sees the offset as pending.
+      if (isOldProtocol) id.requireOpen(producer, null);
+      else id.validateProducer(producer);
+      // ⛔ Validate synchronously with the append, so that the partition's next consumer sees the offset as pending.
       const errors = member === null
         ? []
         : groups.validateTransactionalCommit(groupId, member, commits);
-      this.#mustHaveNoPendingOffsets(id.name, groupId, conditions);
+      this.#requireNoPendingOffsets(id.name, groupId, conditions);
       const pending = commits.filter((_, i) => !errors[i]).map((commit) => {
         // Only Kafka clients commit unconditionally, and only their offsets expire.
         const commitMetadata = conditions.length > 0 ? null : commit.commitMetadata;
@@ -342,12 +342,12 @@ export class TransactionCoordinator {
       }
       return errors;
     });
-    if (conditions.length > 0) await this.#mustHaveCommitted(groupId, conditions);
+    if (conditions.length > 0) await this.#validateCommittedOffsets(groupId, conditions);
     let next = 0;
     return found.map((each) => each instanceof Error ? each : errors[next++] ?? null);
   }
 
-  #mustHaveNoPendingOffsets(
+  #requireNoPendingOffsets(
     name: string,
     groupId: string,
     offsets: TransactionOffsets["offsets"],
@@ -361,8 +361,11 @@ export class TransactionCoordinator {
     }
   }
 
-  /** ⛔ Call it once the offsets are pending. Earlier commits are then visible here, and later ones supersede them. */
-  async #mustHaveCommitted(groupId: string, offsets: TransactionOffsets["offsets"]): Promise<void> {
+  /** Checks each `from`. ⛔ Call it once the offsets are pending, so that it sees every commit that precedes them. */
+  async #validateCommittedOffsets(
+    groupId: string,
+    offsets: TransactionOffsets["offsets"],
+  ): Promise<void> {
     const names = offsets.map(({ partition }) => partition);
     const positions = await this.#parts.committedOffsets.fetchOffsets(groupId, names);
     for (const { from, partition } of offsets) {
@@ -407,7 +410,7 @@ export class TransactionCoordinator {
 
   /**
    * Returns the partitions in which the group has pending transactional offsets. ⛔ Call this before reading the
-   * offsets. An offset is pending from the turn in which its append starts. Otherwise:
+   * offsets. An offset is pending as soon as its append starts. Otherwise:
    *
    * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
    * 2. Member 2 fetches the committed offset, and gets the old value, 50.
@@ -544,7 +547,7 @@ export class TransactionCoordinator {
       }
       const growthBytes = term.ids.growthBy(id);
       if (!this.#freeCapacity(id, growthBytes, append)) {
-        term.onUnwritten(name);
+        term.onDiscarded(name);
         for (const { reject } of requests) reject(this.#shareFullError(id));
         continue;
       }
@@ -590,7 +593,7 @@ export class TransactionCoordinator {
       term.writing.delete(id.name);
       term.ids.shares.add(id.share, -growthBytes);
       if (failure !== null) {
-        term.onUnwritten(id.name);
+        term.onDiscarded(id.name);
         for (const { reject } of requests) reject(failure.error);
       } else {
         if (term === this.#term) this.#put(id);
@@ -610,7 +613,7 @@ export class TransactionCoordinator {
     for (const { name } of ids.evictable(share)) {
       if (name === id.name || writing.has(name)) continue;
       this.#deleteId(name, append);
-      // Eviction is expected for the ids of HTTP requests, which have a separate share.
+      // Don't report evictions of the ids of HTTP requests. They are expected, and those ids have a separate quota.
       if (!isReservedId(name)) this.#recordEviction(name, id.saved.owner);
       if (hasCapacity()) return true;
     }
@@ -623,7 +626,7 @@ export class TransactionCoordinator {
     this.evictedIds++;
     if (!this.#evictionLog.admit(clock.nowMs())) return;
     const fields = { user, id: name, total: this.evictedIds };
-    logger.log("warn", "evicted idle transactional ids; the user's memory share is full", fields);
+    logger.log("warn", "evicted idle transactional ids; the user reached its memory quota", fields);
   }
 
   /** Deletes an id. If the tombstone is lost, the next coordinator merely loads one extra idle id. */
@@ -692,7 +695,7 @@ export class TransactionCoordinator {
     for (const [name, deadlineMs] of term.deadlinesMs) {
       if (deadlineMs <= nowMs) this.#timeOut(term.ids.get(name)!);
     }
-    // Persist completions, or every new coordinator would resend the markers. A busy id does so with its next write.
+    // Persist completions, or every new coordinator would resend the markers. A busy id's next write includes them.
     for (const name of term.unsaved) {
       this.#enqueue(name, (id) => id.isIdle && id.save()).catch(() => {});
     }

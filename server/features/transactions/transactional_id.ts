@@ -13,6 +13,8 @@
  * {@link SAVED} is the layout of the complete state. Additions to a large open transaction are written as a
  * {@link CHANGE}. The state is rewritten when the changes reach its size, so the log grows linearly with the requests.
  *
+ * Rule M9 is defined in docs/internals/restore.md.
+ *
  * @module
  */
 
@@ -44,7 +46,7 @@ import {
 } from "../../common/mod.ts";
 import type { OffsetAppend, StoredId } from "../groups/offsets/mod.ts";
 
-/** The highest epoch that is issued to a producer. The next one is reserved for the markers that fence it. */
+/** The highest epoch that is issued to a producer. The next epoch is reserved for markers that fence the producer. */
 export const EPOCH_MAX = 32_766;
 /** Maximum number of partitions, and of offsets, in a transaction. */
 export const TRANSACTION_PARTS_MAX = 10_000;
@@ -53,7 +55,7 @@ const SIZE_BYTES_MAX = 4 * 1024 * 1024;
 /** Coordinator memory per id, and per partition or offset, excluding strings, in bytes. */
 const ID_BYTES = 600;
 const PART_BYTES = 100;
-/** A state up to this size is always written in full, in bytes. A change and its tombstone would be about as large. */
+/** A state up to this many bytes is always written in full. A change record and its tombstone would be as large. */
 const FULL_STATE_BYTES_MAX = 512;
 /** Log overhead of a change, excluding the id's name, in bytes. */
 const CHANGE_OVERHEAD_BYTES = 100;
@@ -103,7 +105,7 @@ export interface CurrentTime {
 /** An InitProducerId request: a producer starts, or recovers from an error. */
 export interface ProducerStart {
   readonly timeoutMs: number;
-  /** The user whose memory share the id is charged to. Default: none. */
+  /** The user whose memory quota the id is charged to. Default: none. */
   readonly owner?: string;
   /** The producer's current id and epoch (KIP-360). Default: a new producer, which fences all others. */
   readonly known?: ProducerEpoch | null;
@@ -337,12 +339,12 @@ export class TransactionalId {
     return this.#saved.state !== "open" && !this.isEnding;
   }
 
-  /** The fair share that the id is charged to. Reserved ids have a separate one, so neither kind evicts the other. */
+  /** The key of the id's memory quota. Reserved ids have a separate quota, so they never evict a client's own ids. */
   get share(): string {
     return isReservedId(this.name) ? `$${this.#saved.owner}` : this.#saved.owner;
   }
 
-  /** The memory that the id uses in its owner's share. */
+  /** The memory that is charged for the id, in bytes. */
   get sizeBytes(): number {
     return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#partsBytes;
   }
@@ -367,18 +369,19 @@ export class TransactionalId {
     if (known !== null && !this.#isUnknown && !isRetry && !isSame(known, saved.producer)) {
       throw this.#fenced(known);
     }
-    // ⛔ M9: a producer with an expired id may recover (KIP-360). One from before a restore may not: it has read ahead.
+    // ⛔ M9: a producer with an expired id may recover (KIP-360). A producer from before a restore may not, because it
+    // may have consumed input beyond the restored offsets.
     if (known !== null && this.#isUnknown && !now.isOwnProducerId(known.producerId)) {
       throw new ProducerFencedError(
-        `producer ${known.producerId} of ${this.name} predates a restore, or is from another cluster: ` +
-          "restart the application",
+        `producer id ${known.producerId} of ${this.name} was not issued by this ` +
+          "cluster since its last restore: restart the application",
       );
     }
     if (saved.state === "open") {
       this.#decide(false, this.#bumpEpoch(now), now);
       saved.previous = known;
     }
-    this.#mustHaveEnded();
+    this.#requireCompleted();
     if (this.#isUnknown) saved.producer = { producerId: now.newProducerId(), epoch: 0 };
     else if (!isRetry) this.#bumpEpoch(now);
     saved.previous = known;
@@ -404,16 +407,16 @@ export class TransactionalId {
     now: CurrentTime,
   ): TransactionNumber {
     const saved = this.#saved;
-    this.mustBeProducer(producer);
-    this.#mustHaveEnded();
+    this.validateProducer(producer);
+    this.#requireCompleted();
     // ⛔ A delayed request for a deleted topic must not replace the re-created partition, which would miss its marker.
     const added = partitions.filter((each) => this.#topicEpochOf(each) < each.topicEpoch);
-    this.#mustHaveCapacity(added, offsets);
+    this.#requireCapacity(added, offsets);
     if (saved.state !== "open") {
       saved.state = "open";
       saved.transaction = now.transaction;
       saved.startedMs = now.wallMs;
-      // The producer has evidently received its current epoch.
+      // This request proves that the producer has received its current epoch, so it won't retry with the previous one.
       saved.previous = saved.result = null;
       saved.uses = Math.min(saved.uses + 1, USES_MAX);
       this.#touch(now);
@@ -439,12 +442,13 @@ export class TransactionalId {
 
   /**
    * Verifies that the transaction is open and includes the partition, for the old protocol. Returns its number.
-   * ⛔ It never waits for a completing transaction. Such a request is delayed, and must not join the next transaction.
+   * ⛔ It never waits for a completing transaction. A request that arrives during completion belongs to that
+   * transaction, and must not join the next one.
    *
    * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError}
    */
-  mustBeOpen(producer: ProducerEpoch, partition: PartitionWithEpoch | null): TransactionNumber {
-    this.mustBeProducer(producer);
+  requireOpen(producer: ProducerEpoch, partition: PartitionWithEpoch | null): TransactionNumber {
+    this.validateProducer(producer);
     if (this.#saved.state !== "open") throw this.#invalid("has no open transaction");
     if (partition === null || this.#topicEpochOf(partition) === partition.topicEpoch) {
       return this.#saved.transaction;
@@ -473,8 +477,8 @@ export class TransactionalId {
       if (isCommit && !isOldProtocol) throw this.#fenced(producer);
       throw this.#invalid(`has already ${wasCommit ? "committed" : "aborted"} its transaction`);
     }
-    this.mustBeProducer(producer);
-    this.#mustHaveEnded();
+    this.validateProducer(producer);
+    this.#requireCompleted();
     // A KIP-890 producer can't tell whether its batch arrived, so it may abort when no transaction is open.
     if (state !== "open" && (isCommit || isOldProtocol)) {
       throw this.#invalid("has no open transaction");
@@ -543,13 +547,15 @@ export class TransactionalId {
   }
 
   /** @throws {UnknownProducerError | ProducerFencedError} unless this is the id's current producer and epoch. */
-  mustBeProducer(producer: ProducerEpoch): void {
+  validateProducer(producer: ProducerEpoch): void {
     const { previous, producer: { epoch, producerId } } = this.#saved;
     const isKnown = producer.producerId === producerId || isSame(producer, previous);
     if (this.#isUnknown || !isKnown) {
       throw new UnknownProducerError(
-        `transactional id ${this.name} has expired, or is not assigned to producer ` +
-          `${producer.producerId}: restart the producer`,
+        this.#isUnknown
+          ? `transactional id ${this.name} has expired or was never initialized: restart the producer`
+          : `transactional id ${this.name} is not assigned to producer ${producer.producerId}: ` +
+            "restart the producer",
       );
     }
     if (producer.producerId !== producerId || producer.epoch !== epoch) {
@@ -601,7 +607,7 @@ export class TransactionalId {
     parts.set(key, part);
   }
 
-  #mustHaveCapacity(
+  #requireCapacity(
     partitions: readonly PartitionWithEpoch[],
     offsets: readonly PendingOffset[],
   ): void {
@@ -614,12 +620,15 @@ export class TransactionalId {
     const sizeBytes = this.sizeBytes + bytesOf(partitions) + bytesOf(offsets);
     if (count <= TRANSACTION_PARTS_MAX && sizeBytes <= SIZE_BYTES_MAX) return;
     throw new ShareFullError(
-      `the transaction of ${this.name} would have ${count} partitions or offsets and ${sizeBytes} bytes, ` +
-        `but the limits are ${TRANSACTION_PARTS_MAX} and ${SIZE_BYTES_MAX} bytes: commit more often`,
+      count > TRANSACTION_PARTS_MAX
+        ? `the transaction of ${this.name} would have ${count} partitions or offsets, ` +
+          `which exceeds the limit of ${TRANSACTION_PARTS_MAX}: commit more often`
+        : `the transaction of ${this.name} would need ${sizeBytes} bytes of state, ` +
+          `which exceeds the limit of ${SIZE_BYTES_MAX}: commit more often`,
     );
   }
 
-  #mustHaveEnded(): void {
+  #requireCompleted(): void {
     if (!this.isEnding) return;
     const [first] = this.#saved.partitions.keys();
     throw new TransactionEndingError(

@@ -117,12 +117,12 @@ Deno.test("TransactionalId keeps the epoch with the old protocol, and accepts on
   const it = new Started();
   assert.throws(() => it.id.end(it.first, OLD_ABORT, it.now), InvalidTransactionStateError);
   const transaction = it.write(it.first);
-  assert.equal(it.id.mustBeOpen(it.first, A), transaction);
+  assert.equal(it.id.requireOpen(it.first, A), transaction);
   for (const other of [B, { ...A, topicEpoch: 2 }]) {
-    assert.throws(() => it.id.mustBeOpen(it.first, other), InvalidTransactionStateError);
+    assert.throws(() => it.id.requireOpen(it.first, other), InvalidTransactionStateError);
   }
   assert.deepEqual(it.id.end(it.first, OLD_COMMIT, it.now), it.first);
-  assert.throws(() => it.id.mustBeOpen(it.first, A), InvalidTransactionStateError);
+  assert.throws(() => it.id.requireOpen(it.first, A), InvalidTransactionStateError);
   it.endEverywhere();
   assert.deepEqual(it.id.end(it.first, OLD_COMMIT, it.now), it.first);
   assert.throws(() => it.id.end(it.first, OLD_ABORT, it.now), InvalidTransactionStateError);

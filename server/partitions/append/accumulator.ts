@@ -2,8 +2,8 @@
  * Combines the batches that arrive for a partition in one event loop turn into one append, across connections.
  *
  * With many connections and one request in flight on each, every append would otherwise carry a single message and pay
- * the per-append cost of each layer. There is no linger time. A microtask drains the accumulator after the socket
- * reads.
+ * the per-append cost of each layer. There is no linger time: a microtask drains the accumulator as soon as the
+ * pending socket reads have been processed.
  *
  * @module
  */
@@ -32,7 +32,10 @@ export class Accumulator {
   /** Like `#plain`, for idempotent producers. Kept separate because they may have to wait for the producer table. */
   readonly #sequenced: ShortLivedMap<string, PendingAppend> = new ShortLivedMap();
 
-  /** @param earlyBytes Only larger appends are sent early. Smaller ones benefit more from merging. */
+  /**
+   * @param earlyBytes Appends above this size may be sent before their predecessor completes (see
+   * `partition_queue.ts`). Smaller appends benefit more from merging.
+   */
   constructor(routes: Routes, earlyBytes: number = MERGED_BYTES_MAX) {
     const buffers = new BufferPool(routes.memory);
     this.#context = { routes, buffers, completions: new Completions(), earlyBytes };
@@ -55,7 +58,7 @@ export class Accumulator {
     return new PendingAppend(this.#context, { partition, producer, bytesMax });
   }
 
-  /** Schedules an append for this turn. Returns it, or the append that it was merged into. */
+  /** Schedules an append for this event loop turn. Returns it, or the append that it was merged into. */
   submit(append: PendingAppend): PendingAppend {
     // A transactional append is never merged, so that other producers don't wait for its coordinator.
     if (append.producer !== null) return this.#schedule(append);

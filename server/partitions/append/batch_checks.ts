@@ -50,13 +50,16 @@ export class BatchChecks {
         `record batch of ${batch.length} bytes exceeds the topic's max.message.bytes of ${batchBytesMax}`;
       throw new TooLargeError(text);
     }
-    if (isCompacted(topic)) this.#mustHaveKeys(batch);
-    if (!hasAppendTime(settings)) this.#mustHaveValidTimestamp(batch, settings);
+    if (isCompacted(topic)) this.#validateKeys(batch);
+    if (!hasAppendTime(settings)) this.#validateTimestamps(batch, settings);
     mustBeReadable(batch, this.#decompression);
   }
 
-  /** ⛔ Uses a budget, because a request can hold thousands of 1 KB batches that each decompress to megabytes. */
-  #mustHaveKeys(batch: Uint8Array): void {
+  /**
+   * Checks that every record has a key. ⛔ Decompression is charged to a budget, because a request can hold thousands of
+   * 1 KB batches that each decompress to megabytes.
+   */
+  #validateKeys(batch: Uint8Array): void {
     const decompression = this.#decompression;
     const startMs = decompression.nowMs();
     const isBusy = decompression.isSpent;
@@ -65,12 +68,12 @@ export class BatchChecks {
       decompression.spend(bytes, recordCountOf(batch));
     } catch (error) {
       decompression.spendSince(startMs);
-      const mayBeRight = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
-      throw isBusy && mayBeRight ? new CheckPostponedError(error.code, error.message) : error;
+      const mayBeValid = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
+      throw isBusy && mayBeValid ? new CheckPostponedError(error.code, error.message) : error;
     }
   }
 
-  #mustHaveValidTimestamp(batch: Uint8Array, settings: SettingValues): void {
+  #validateTimestamps(batch: Uint8Array, settings: SettingValues): void {
     const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
     const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
     const lastMs = maxTimestampOf(batch);

@@ -1,6 +1,7 @@
 /**
- * Defers the completion of appends. ⛔ The segment writer reports outcomes in the middle of an operation and is not
- * reentrant. One commit may complete thousands of appends, so they share one microtask.
+ * Defers the completion of appends to a microtask. ⛔ The segment writer reports outcomes in the middle of an operation
+ * and is not reentrant, so callbacks must not run at that point. One commit may complete thousands of appends, so they
+ * share one microtask.
  *
  * @module
  */

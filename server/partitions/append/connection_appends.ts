@@ -57,7 +57,7 @@ export class ConnectionAppends {
     let producer: TransactionalProducer | null = null;
     try {
       if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
-      queue?.mustNotOvertake(batch);
+      queue?.validateOrder(batch);
       if (known !== undefined) this.#checks.check(batch, known.topic);
     } catch (error) {
       if (error instanceof CheckPostponedError) this.postpone(name)();
@@ -67,9 +67,9 @@ export class ConnectionAppends {
   }
 
   /**
-   * ⛔ Call this after rejecting a batch with a retriable error. Later batches are rejected too until the client has the
-   * response. Otherwise they would overtake the retry, and in a compacted topic an older value would replace a newer
-   * one. Call the returned function once the response is sent.
+   * ⛔ Call this after rejecting a batch with a retriable error. Later batches are also rejected until the client has
+   * received that error. Otherwise they would overtake the retry, and in a compacted topic an older value would replace
+   * a newer value. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void {
     return (this.#context.queues.get(partition) ?? this.#addQueue(partition)).postpone();

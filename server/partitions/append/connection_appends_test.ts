@@ -259,7 +259,7 @@ Deno.test("ConnectionAppends.append() rejects messages without a key on a compac
   const { appends, flights, settled } = setUp(() => [5], { "cleanup.policy": "compact" });
   const [refused] = await settled([appends.append("t", batchOf("a", 3))]);
   assert.ok(refused instanceof RecordBatchError);
-  assert.deepEqual(refused.messages, [0, 1, 2]);
+  assert.deepEqual(refused.recordIndexes, [0, 1, 2]);
   assert.equal(errorCodeOf(refused), "refused", "for clients without Kafka's codes");
   assert.equal(flights.length, 0);
 });

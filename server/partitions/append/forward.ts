@@ -62,7 +62,7 @@ export function sendToLeader(
     // retriable, because the append may also contain keyed batches from Kafka producers.
     const topic = hasPuts ? routes.partitionNow(partition)?.topic : undefined;
     if (topic !== undefined && isCompacted(topic)) {
-      const text = `${partition} is now compacted and requires message keys: nothing was appended`;
+      const text = `nothing was appended because ${partition} is now compacted and requires keys`;
       return Promise.reject(new UnavailableError(text));
     }
     const request = { partition, segment, hasPuts, write, batch };

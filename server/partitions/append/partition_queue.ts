@@ -5,16 +5,16 @@
  * flight at a time, and later batches accumulate behind it. If it fails, all queued appends fail too. Otherwise they
  * would overtake the client's retry.
  *
- * There is one exception, which lets a large append join the next commit. If its predecessor is already in the log of a
- * local segment, it is appended immediately, as an *early append*. This is safe because a log can lose only a suffix.
- * The outcome of an early append takes effect when it reaches the head of the queue.
+ * There is one exception, which lets a large append join the next commit. If the preceding append is already in the log
+ * of a local segment, the large append is written immediately, as an *early append*. This is safe because a log can
+ * lose only a suffix. The outcome of an early append takes effect when that append reaches the head of the queue.
  *
  * @module
  */
 
 import { type Clock, listOf, type ShortLivedMap, type Timer } from "../../../world/mod.ts";
 import { UnavailableError, wireMessage } from "../../common/mod.ts";
-import { decodeBatchHeader, isSequencedBatch, SEQUENCES } from "../../records/mod.ts";
+import { decodeBatchHeader, isSequencedBatch, SEQUENCE_MODULUS } from "../../records/mod.ts";
 import type { Accumulator } from "./accumulator.ts";
 import type {
   AppendListener,
@@ -28,7 +28,10 @@ import type {
  * it received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
-/** Maximum number of early appends in a queue. ⛔ Each completes the next recursively, so this bounds the stack. */
+/**
+ * Maximum number of early appends in a queue. ⛔ Each early append completes the next one recursively, so this limit
+ * bounds the stack depth.
+ */
 const EARLY_APPENDS_MAX = 64;
 /** Maximum number of idle queues per connection. */
 const IDLE_QUEUES_MAX = 16;
@@ -51,7 +54,7 @@ export class PartitionQueue implements AppendListener {
   readonly #behind: PendingAppend[] = listOf();
   /** Number of rejections that the client may not have received yet. */
   #postponed = 0;
-  /** The next sequence number after a rejected idempotent batch. That batch must be rejected too. */
+  /** Identifies the batch that follows a rejected idempotent batch in sequence. It must be rejected too. */
   #nextRejected: { key: string; timer: Timer } | null = null;
 
   constructor(partition: string, context: QueueContext) {
@@ -116,16 +119,18 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * ⛔ Rejects a batch that would overtake a rejected one. The rejection period may end between a producer's first and
-   * second batch. A partition with no state for the producer would then accept the second, and never the first.
+   * ⛔ Rejects a batch that would overtake a rejected batch. The rejection period may end between a producer's first and
+   * second batch. A partition with no state for the producer would then accept the second batch, and would reject every
+   * retry of the first as out of order.
    *
    * @throws {UnavailableError}
    */
-  mustNotOvertake(batch: Uint8Array): void {
+  validateOrder(batch: Uint8Array): void {
     const next = this.#nextRejected;
     if (this.#postponed === 0 && next === null) return;
     const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
-    const keyOf = (sequence: number) => `${producerId} ${producerEpoch} ${sequence % SEQUENCES}`;
+    const keyOf = (sequence: number) =>
+      `${producerId} ${producerEpoch} ${sequence % SEQUENCE_MODULUS}`;
     if (this.#postponed === 0 && next?.key !== keyOf(baseSequence)) return this.#clearNext();
     if (producerId >= 0n) {
       next?.timer.cancel();

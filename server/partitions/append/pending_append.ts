@@ -38,7 +38,10 @@ export interface BatchWaiter extends AppendWaiter {
   resolve(firstOffset: number, appendMs?: number): void;
 }
 
-/** Waiter for all but the first batch of a `PUT`. They have no sequence numbers, so they share the first's outcome. */
+/**
+ * No-op waiter for all batches of a `PUT` except the first. These batches have no sequence numbers, so they always have
+ * the same outcome as the first batch.
+ */
 const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 
 /** A queue that has batches in an append. */
@@ -81,7 +84,7 @@ export class PendingAppend implements BatchesWaiter {
   /** One waiter per batch, in order. */
   #waiters: readonly BatchWaiter[] = NO_ITEMS;
   #listeners: readonly AppendListener[] = NO_ITEMS;
-  /** The local segment whose log contains the append. The next field is its writer's rollback count at that time. */
+  /** The local segment whose log contains the append. `#rollbacks` is its writer's rollback count at that time. */
   #loggedIn: OpenSegment | null = null;
   #rollbacks = 0;
   /** The error from the local segment, or `null`. */
@@ -166,7 +169,10 @@ export class PendingAppend implements BatchesWaiter {
     else this.#state = "local";
   }
 
-  /** Routing is required to join a transaction, and to clear the mark on a segment that was unavailable. */
+  /**
+   * Whether the append can bypass `Routes.callLeader`. That call is required to join a transaction, and to clear the
+   * fail-fast mark of a segment that was unavailable.
+   */
   #maySkipRouting(led: OpenSegment): boolean {
     const { routes } = this.#context;
     if (this.producer !== null || routes.hasUnavailable) return false;
@@ -186,7 +192,7 @@ export class PendingAppend implements BatchesWaiter {
     return isAccepted;
   }
 
-  /** ⛔ All retries must go through here, because only routing enforces one deadline across attempts. */
+  /** ⛔ All retries must use this method, because only `Routes.callLeader` enforces one deadline across attempts. */
   #route(): void {
     const { routes } = this.#context;
     const { partition, producer } = this;

@@ -1,7 +1,7 @@
 /**
  * Encodes `PUT` values as record batches, like a Kafka producer, and adds them to the accumulator. Values for a
  * partition from the same event loop turn share batches, because a batch per value would add 77 bytes to each message.
- * The timestamp is the cluster time, so a node with a slow clock doesn't backdate messages.
+ * The timestamp is the cluster's agreed wall-clock time, so a node with a slow clock doesn't backdate messages.
  *
  * No `PartitionQueue` is needed. A text session reads no further requests until it has all responses, and its values
  * for a partition form one append.
@@ -84,7 +84,7 @@ export class PutProducer {
   #produce(puts: Puts, nowMs: number): void {
     const { name, topic } = puts.partition;
     if (isCompacted(topic)) {
-      const advice = "send messages with a key, by HTTP or a Kafka client";
+      const advice = "send messages with a key, using HTTP or a Kafka client";
       throw new RejectedError(`${name} is compacted: ${advice}`);
     }
     // ⛔ Use one append for all batches. Separate appends could be reordered at a rollover.

@@ -1,9 +1,9 @@
 /**
  * Reads a local log, and prefetches for lagging consumers.
  *
- * A lagging consumer has one request in flight and waits for it. With the Java client, the disk read took a third of
- * the round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the page cache.
- * Only committed messages are prefetched, so concurrent appends to an open segment are harmless.
+ * A lagging consumer has one fetch in flight and waits for the response. With the Java client, the disk read took a
+ * third of that round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the
+ * page cache. Only committed messages are prefetched, so concurrent appends to an open segment are harmless.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./r
 const PREFETCH_BYTES_MIN = 384 * 1024;
 /** Maximum number of prefetched reads. It bounds the I/O that is wasted on consumers that stop fetching. */
 const PREFETCHES_MAX = 8;
-/** Minimum unused limit for which a short read is extended, in bytes. Less isn't worth loading another frame. */
+/** A short read is extended only if this many bytes of its limit are unused. Less doesn't justify another read. */
 const EXTENSION_BYTES_MIN = 256 * 1024;
 
 /** Prefetched reads, keyed by log and by the consumer's next offset. */
@@ -34,7 +34,7 @@ export interface DiskRead extends RequestedMessages {
   readonly log: Pick<Log, "readFromOffset">;
 }
 
-/** Reads messages. The result is empty if the first isn't written yet. The caller must release the bytes. */
+/** Reads messages. The result is empty if the first message isn't written yet. The caller must release the bytes. */
 export async function readFromDisk(
   memory: ReadMemory,
   requested: DiskRead,
@@ -97,7 +97,7 @@ async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promis
     if (window === undefined) return found;
     const isInWindow = found.bytes.buffer === window.buffer;
     if (isInWindow && read.isCutShort) found = await extendRead(found, requested, window);
-    // The frame header precedes the records in the window, and can be overwritten.
+    // The bytes before the records in the buffer are a frame header, which the caller may overwrite.
     const headroomBefore = isInWindow ? found.bytes.byteOffset : 0;
     return { ...found, headroomBefore, release: () => buffers.release(window) };
   } finally {
@@ -106,8 +106,8 @@ async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promis
 }
 
 /**
- * Extends a short result with one more read into the same window. The fixed cost of a fetch request equals that of
- * about 300 KB of data, so fuller responses are worth the extra read.
+ * Extends a short result with one more read into the same buffer. A fetch request has a fixed cost that equals the cost
+ * of about 300 KB of data, so a fuller response is worth the extra read.
  */
 async function extendRead(
   found: LocatedMessages,

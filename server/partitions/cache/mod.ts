@@ -5,9 +5,9 @@
  * | ------ | ----------- | --------------------------- |
  * | disk (`disk_source.ts`) | a lagging consumer's next read | the caller, which removes the buffer from the cache |
  * | peer (`peer_source.ts`) | ranges of sealed segments | the caller, which gets a copy |
- * | bucket (`features/backup/`) | blocks, indexes, manifests | the cache; the caller must copy them in the same turn |
+ * | bucket (`features/backup/`) | blocks, indexes, manifests | the cache; copy the bytes before the next `await` |
  *
- * The cache also holds the read-ahead of queues and shared cursors, and the lists of aborted transactions.
+ * The cache also holds the lists of aborted transactions, and the read-ahead for queues and for `GET` requests.
  * `read_buffers.ts` pools the buffers. This directory depends on no other directory of `partitions/`.
  *
  * @module

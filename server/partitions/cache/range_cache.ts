@@ -1,5 +1,5 @@
 /**
- * The cache of committed ranges. It holds data that a node has read or prefetched, up to the `read_cache` memory share.
+ * The cache of committed ranges. It holds data that a node has read or prefetched, up to the `read_cache` memory limit.
  *
  * **Invalidation** is not needed. Committed records are immutable, and a key identifies one log: a compacted segment
  * has a new generation, and a re-created topic has new segment numbers. A range may contain deleted records, so callers
@@ -19,8 +19,9 @@ import type { Clock, Timer } from "../../../world/mod.ts";
 import { shareBytes } from "../../common/mod.ts";
 
 /**
- * Limits by load priority: the fraction of its kind's limit that a load may fill, and the idle time before it may evict
- * an unread range of that kind. ⛔ Without the idle time, a consumer of many partitions would evict its own next reads.
+ * Limits by load priority. `fraction` is the part of its kind's size limit that a load may fill. `idleMs` is how long
+ * an unread range of that kind must be idle before the load may evict it. ⛔ Without the idle time, a consumer of many
+ * partitions would evict the ranges that it is about to read.
  */
 const PRIORITIES = {
   /** A reader is waiting for the range. */
@@ -33,7 +34,7 @@ const PRIORITIES = {
 /** See {@link PRIORITIES}. */
 export type Priority = keyof typeof PRIORITIES;
 
-/** Idle time before another kind may evict an unread remote range, in milliseconds. */
+/** Idle time before a range of another kind may evict an unread remote range, in milliseconds. */
 const REMOTE_IDLE_MS = 10_000;
 /** Interval between expiry scans, in milliseconds. */
 const EXPIRY_INTERVAL_MS = 500;
@@ -101,7 +102,7 @@ class Section {
   }
 }
 
-/** Owns a node's cached ranges. Called by the disk, peer and bucket sources, by queues and by shared cursors. */
+/** Owns a node's cached ranges. Called by the disk, peer and bucket sources, by queues and by `CursorSource`. */
 export class RangeCache {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
   readonly #bytesMax: number;
@@ -234,7 +235,7 @@ export class RangeCache {
     this.#expiryTimer?.cancel();
   }
 
-  /** Selects the next range to evict for a range of `kind`. It prefers the kind that uses the most memory. */
+  /** Selects the next range to evict for a range of `kind`. Prefers a range of the kind that uses the most memory. */
   #chooseVictim(
     kind: RangeKind<unknown>,
     { idleMs, isSectionFull }: { idleMs: number; isSectionFull: boolean },

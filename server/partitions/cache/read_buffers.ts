@@ -12,7 +12,7 @@ import type { RangeCache } from "./range_cache.ts";
 export const BUFFER_BYTES: number = 1024 * 1024 + 384 * 1024;
 /** Results up to this size are copied before they are sent, which frees the buffer immediately. */
 const COPIED_BYTES_MAX = 32 * 1024;
-/** Uncopied reads below this size allocate their own buffer, so that they don't tie up a large one. */
+/** Reads between {@link COPIED_BYTES_MAX} and this size allocate their own buffer, instead of using a pooled one. */
 const READ_BYTES_MIN = 128 * 1024;
 /** Space reserved in front of a copy, for the response header. */
 const HEADROOM_BYTES = 64;
@@ -20,7 +20,7 @@ const HEADROOM_BYTES = 64;
 const IDLE_BUFFERS_MAX = 16;
 /** Idle time after which a buffer is dropped at the next release, in milliseconds. */
 const UNUSED_MS_MAX = 1000;
-/** Maximum number of concurrent disk reads. Each loads complete frames, however little it returns. */
+/** Maximum number of concurrent disk reads. A read loads complete storage frames, however little it returns. */
 const READS_MAX = 32;
 /** Estimated cost of a large and a small read, in milliseconds. */
 const READ_MS = { read: 1, short: 0.25 } as const;

@@ -13,7 +13,7 @@ import {
   abortList,
   type AbortListQuery,
   BUCKET,
-  mustBeStored,
+  openStoredLog,
   readAborts,
   type SegmentTarget,
   WouldBlockError,
@@ -104,7 +104,7 @@ export async function findAborts(
   const cached = found ?? cache.put(ABORT_LISTS, { key, value: known, priority: "blocking" });
   if (found !== null) cache.touch(found);
   while (known.knownBefore <= source.position) {
-    const reading = known.reading ??= readNew(routes, source, known).finally(() => {
+    const reading = known.reading ??= loadNewAborts(routes, source, known).finally(() => {
       known.reading = null;
       if (cached !== null) cache.resize(cached);
     });
@@ -117,11 +117,15 @@ export async function findAborts(
   return known.within(start, end);
 }
 
-async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts): Promise<void> {
+async function loadNewAborts(
+  routes: Routes,
+  source: AbortSource,
+  known: SegmentAborts,
+): Promise<void> {
   const { knownBefore } = known;
   const parts: (readonly AbortedRange[])[] = [];
   for (let requested = source;;) {
-    const { beforeAt, ranges } = await readAnywhere(routes, { ...requested, knownBefore });
+    const { beforeAt, ranges } = await readFromAnySource(routes, { ...requested, knownBefore });
     parts.push(ranges);
     if (beforeAt === null || beforeAt < knownBefore) break;
     requested = { ...source, position: beforeAt, isLength: false };
@@ -131,7 +135,7 @@ async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts
 }
 
 /** Tries the local replica, then the other replicas with connected nodes first, and finally the bucket. */
-async function readAnywhere(
+async function readFromAnySource(
   routes: Routes,
   requested: AbortSource & AbortListQuery,
 ): Promise<AbortList> {
@@ -140,8 +144,8 @@ async function readAnywhere(
   // Use a non-retriable error. Otherwise clients would retry forever without seeing the cause.
   if (info !== undefined && isHole(info)) {
     throw new RemoteCorruptionError(
-      `segment ${info.number} of ${requested.partition} was missing from the restored backup, so the outcome of ` +
-        `earlier transactions is unknown: seek to offset ${
+      `the outcome of earlier transactions is unknown because segment ${info.number} of ${requested.partition} ` +
+        `was missing from the restored backup: seek to offset ${
           info.baseOffset + info.count!
         }, or use read_uncommitted`,
     );
@@ -154,7 +158,10 @@ async function readAnywhere(
   for (const node of sources) {
     try {
       if (node === BUCKET) {
-        return await readAborts(mustBeStored(segments.storedLogs, requested, { known }), requested);
+        return await readAborts(
+          openStoredLog(segments.storedLogs, requested, { known }),
+          requested,
+        );
       }
       if (node === nodeId) return await readAborts(segments.mustHold(requested), requested);
       return await ABORTS_RPC.aborts.call(peers, node, requested);

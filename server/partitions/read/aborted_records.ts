@@ -1,6 +1,8 @@
 /**
  * Filters the messages of aborted transactions for `read_committed` consumers.
  *
+ * docs/internals/tiered-storage.md explains folded ranges, and defines rule F5.
+ *
  * @module
  */
 
@@ -15,7 +17,8 @@ import type { PartitionView } from "../routing/watermarks.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Replaces aborted batches with gap records. Returns `undefined` in the common case that no lookup is needed.
+ * Replaces aborted batches with gap records, which occupy their offsets but have no messages. Returns `undefined` in
+ * the common case that no lookup is needed.
  *
  * @param records Records below the view's last stable offset, with partition offsets. ⛔ They are modified in place.
  * @throws {UnavailableError} asynchronously, if an abort list can't be read.
@@ -28,7 +31,7 @@ export function filterAborted(
   if (view.aborted.length === 0 && view.transactions.abortsAt === null) return undefined;
   const reader = new RecordReader(records.bytes);
   while (reader.next()) {
-    if (isInTransaction(reader)) return filterSome(routes, view, records);
+    if (isInTransaction(reader)) return filterBatches(routes, view, records);
   }
 }
 
@@ -36,7 +39,7 @@ function isInTransaction({ bytes, isBatch, start }: RecordReader): boolean {
   return isBatch && isTransactionalBatch(bytes, start);
 }
 
-async function filterSome(
+async function filterBatches(
   routes: Routes,
   view: PartitionView,
   records: LocatedMessages,
@@ -78,7 +81,7 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // ⛔ Compaction replaces the log, so its length no longer locates the abort list.
+    // ⛔ Compaction replaces the log, so the segment's length no longer points to its list of aborted transactions.
     if (found === null || found.some(({ generation }) => generation > 0)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }

@@ -1,5 +1,6 @@
 /**
- * Routes a `GET` to the partition's leader, which owns the shared cursor. The cursor reads through `cursor_source.ts`.
+ * Routes a `GET` to the partition's leader. The leader owns the shared cursor, which is the one read position that all
+ * `GET` requests for the partition advance. The cursor reads through `cursor_source.ts`.
  *
  * @module
  */
@@ -58,8 +59,9 @@ export function routeConsume(
 }
 
 /**
- * Consumes from the first partition that has messages. If all appear empty, one leadership check confirms this for all
- * of them, by showing that their segments are still open. This avoids a sequential check per partition.
+ * Consumes from the first partition that has messages. If all partitions appear empty, a single leadership check
+ * confirms that their segments are still open, and therefore that the result is current. This avoids one sequential
+ * check per partition.
  */
 export async function routeConsumeAny(
   routes: Routes,

@@ -1,6 +1,6 @@
 /**
- * Reads a partition's values for its shared cursor. A `GET` consumes a single message, so this module reads ahead,
- * decompresses each batch once, and stores the remainder in the read cache.
+ * Reads a partition's values for its shared cursor, the read position that all `GET` requests advance. A `GET` consumes
+ * a single message, so this module reads ahead, decompresses each batch once, and caches the remaining values.
  *
  * @module
  */
@@ -41,7 +41,7 @@ export class CursorSource implements MessageSource {
   readonly #partition: string;
   /** The remainder of the last fetch, or `null`. */
   #rest: CachedRange<Chunk> | null = null;
-  /** Read-ahead limit in messages. Reset to 1 after an eviction, as the cache can't serve thousands of cursors. */
+  /** Read-ahead limit in messages. Reset to 1 after an eviction, which shows that the cache can't hold all cursors. */
   #aheadMax = Infinity;
 
   constructor(routes: Routes, partition: string) {
@@ -57,7 +57,7 @@ export class CursorSource implements MessageSource {
       this.#dropRemainder();
       chunk = await this.#loadValues(offset, Math.max(limits.count, this.#aheadMax));
     }
-    const values = handOut(chunk, limits);
+    const values = takeValues(chunk, limits);
     if (chunk.left === 0) {
       this.#aheadMax *= 2;
       this.#dropRemainder();
@@ -91,7 +91,7 @@ export class CursorSource implements MessageSource {
     const routes = this.#routes, partition = this.#partition;
     const view = viewOf(routes, await routes.mustFindPartition(partition));
     const count = Math.min(countMax, lastStableOffsetOf(view) - offset);
-    // Skip holes, because a client has no way to seek the shared cursor past one.
+    // Skip offsets that a restore couldn't recover (holes), because a client can't seek the shared cursor past them.
     const found = count > 0 &&
       await fetchPastHoles(routes, partition, { offset, count, maxBytes: READ_AHEAD_BYTES });
     if (!found || found.count === 0) {
@@ -105,7 +105,7 @@ export class CursorSource implements MessageSource {
 }
 
 /** Removes values from the start of a chunk, and returns them. */
-function handOut(chunk: Chunk, limits: { count: number; maxBytes: number }): SourceValues {
+function takeValues(chunk: Chunk, limits: { count: number; maxBytes: number }): SourceValues {
   const { bytes, nextOffset: firstOffset } = chunk;
   const reader = new RecordReader(bytes);
   let end = 0, count = 0;

@@ -1,6 +1,6 @@
 /**
- * Queries the high watermarks and shared cursors of many partitions, with one RPC per leader. The results may be stale.
- * Use `findHighWatermark()` for a confirmed value for a single partition.
+ * Queries the high watermarks and `GET` cursor offsets of many partitions, with one RPC per leader. The results may be
+ * stale. `findHighWatermark()` returns a confirmed value for a single partition.
  *
  * @module
  */
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 2000;
 export interface PartitionEnd {
   /** The high watermark. */
   readonly next: number;
-  /** The offset of the shared cursor. */
+  /** The offset that the next `GET` returns. */
   readonly cursor: number;
   /** The number of the open segment. */
   readonly segment: number;

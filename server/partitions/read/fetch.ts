@@ -104,7 +104,7 @@ async function retryWhileStale(
       startOffset: logStartOffsetOf(known),
     };
     try {
-      mustBePossible(known, spec.offset);
+      validateOffset(known, spec.offset);
       if (spec.count === 0) return emptyFetchAt(routes, viewOf(routes, known), spec.offset)!;
       const found = await readVisible(routes, known, spec);
       if (found !== "stale") return { ...found, ...place };
@@ -165,8 +165,9 @@ async function foldedSegmentAt(
 }
 
 /**
- * Reads the local replica, or else the leader. ⛔ Offsets at or above the locally known high watermark always need the
- * leader. For a consumer in this zone, it requests only the watermarks and then waits for the local replica.
+ * Reads the local replica if possible, and otherwise the leader. ⛔ Offsets at or above the locally known high watermark
+ * always require a call to the leader. For a consumer in this zone, that call requests only the watermarks, and the
+ * read then waits for the local replica.
  */
 async function readOpenSegment(
   routes: Routes,
@@ -191,7 +192,7 @@ async function readOpenSegment(
   return inPartition(entries, segment, view);
 }
 
-/** Reads a sealed segment. Beyond the known last stable offset, it asks the leader whether that has advanced. */
+/** Reads a sealed segment. If the offset is beyond the known last stable offset, first queries the leader for it. */
 async function readSealedSegment(
   routes: Routes,
   view: PartitionView,
@@ -218,7 +219,7 @@ async function readSealedSegment(
     if (await routes.isReplaced(partition, segment)) return "stale";
     // If the offset was deleted during the read, report that instead.
     const now = routes.partitionNow(partition.name);
-    if (now !== undefined) mustBePossible(now, offset);
+    if (now !== undefined) validateOffset(now, offset);
     throw error;
   }
 }
@@ -257,7 +258,7 @@ function isInZone({ nodeId }: Routes, segment: SegmentInfo, spec: FetchSpec): bo
 }
 
 /** Rejects an offset that is below the log start offset, or too large to encode in an RPC. */
-function mustBePossible(partition: PartitionInfo, offset: number): void {
+function validateOffset(partition: PartitionInfo, offset: number): void {
   if (offset > Number.MAX_SAFE_INTEGER) {
     throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition.name}`);
   }

@@ -1,5 +1,5 @@
 /**
- * Reads past the holes left by a restore (see `metadata/stored.ts`).
+ * Reads past holes, which are ranges of offsets that a restore could not recover (see `metadata/stored.ts`).
  *
  * A client's fetch fails at a hole, and the client decides where to resume. Queues, key lookups and `GET` track their
  * position on the server, where a client can't seek, so they use this module. The `check` command reports the hole.
@@ -23,7 +23,7 @@ export interface OffsetRange {
 
 /** The result of {@link fetchPastHoles}. */
 export interface EntriesAndLoss extends FetchedMessages {
-  /** The offsets of lost messages. They appear as gap records in `bytes`. */
+  /** The offsets of lost messages. In `bytes` they are gap records, which occupy offsets but have no messages. */
   readonly lost?: readonly OffsetRange[];
 }
 

@@ -20,7 +20,10 @@ export interface FetchSpec extends Isolation, BlockingMode {
   isZoneLocal?: boolean;
 }
 
-/** The result of a fetch: records in their stored format, without control records. Filtered batches are gap records. */
+/**
+ * The result of a fetch: records in their stored format, without control records. A filtered batch is replaced by a gap
+ * record, which occupies its offsets but has no messages.
+ */
 export interface FetchedMessages extends Entries {
   /** Offset of the first message in `bytes`. It precedes the requested offset if that lies inside a batch. */
   firstOffset?: number;

@@ -2,7 +2,7 @@
  * Reads from the local replica for a consumer in the same zone.
  *
  * A commit needs only a majority, so a follower often learns of a commit or a seal shortly before it has written the
- * messages. The read waits for them, because the other replicas are in other zones.
+ * messages. The read waits for that write, because reading from another replica would cause cross-zone traffic.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { readLocalReplica } from "./segment_reads.ts";
 
 /** Maximum time to wait for a lagging replica before reading from another node, in milliseconds. */
 export const FOLLOWER_LAG_MS_MAX = 1000;
-/** Maximum wait of a non-blocking read, in milliseconds. Its request then continues with the other partitions. */
+/** Maximum wait of a non-blocking read, in milliseconds. After that, the fetch continues with its other partitions. */
 const NON_BLOCKING_LAG_MS_MAX = 4;
 /** Bounds of the retry backoff, in milliseconds. The backoff grows with the lag. */
 const RETRY_MS = { min: 1, max: 50 } as const;

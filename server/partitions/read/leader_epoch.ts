@@ -64,7 +64,7 @@ export interface EpochEnd {
 }
 
 /**
- * Returns the end offset of an epoch. That is the start of the next epoch, or the log start offset for a deleted one.
+ * Returns the end offset of an epoch: the start of the next epoch, or the log start offset if the epoch was deleted.
  * ⛔ The end of the current epoch must come from the leader.
  *
  * @throws the errors of `findHighWatermark()`.
@@ -92,7 +92,8 @@ export async function routeEpochEnd(
   const hasMessages = ({ count, number }: SegmentInfo) => number <= leaderEpoch && (count ?? 0) > 0;
   let last: SegmentInfo | undefined;
   for (const entry of known.segments.filter(hasMessages).reverse()) {
-    // An idle consumer requests the end of a folded range after each new epoch. Serve that without the bucket.
+    // An idle consumer repeats this request after each new epoch. If the epoch ends a folded range (see
+    // `metadata/folds.ts`), respond without reading the range's manifest from the bucket.
     last = lastNumberOf(entry) <= leaderEpoch
       ? entry
       : [...await segmentsIn(routes, { partition: known, entry })].findLast(hasMessages);

@@ -40,7 +40,7 @@ export function findWatermarks(routes: Routes, partition: string): Promise<Water
   return routes.callLeader(partition, (open, timeoutMs) => {
     const nothing = { offset: open.baseOffset, count: 0, maxBytes: 0, waitMs: 0 };
     const request = { partition, segment: open.number, ...nothing };
-    return sendToLeader(routes, request, { leader: open.leader, timeoutMs });
+    return readFromLeader(routes, request, { leader: open.leader, timeoutMs });
   }, { isRead: true });
 }
 
@@ -52,14 +52,14 @@ export function queryLeader(
 ): Promise<OpenSegmentRecords | "stale"> {
   return routes.callLeader<OpenSegmentRecords | "stale">(partition, async (open, timeoutMs) => {
     if (open !== segment) return "stale";
-    return await sendToLeader(routes, { partition, segment: open.number, ...spec, waitMs: 0 }, {
+    return await readFromLeader(routes, { partition, segment: open.number, ...spec, waitMs: 0 }, {
       leader: open.leader,
       timeoutMs,
     });
   }, { isRead: true });
 }
 
-async function sendToLeader(
+async function readFromLeader(
   routes: Routes,
   request: ReadOpenRequest,
   { leader, timeoutMs }: { leader: number; timeoutMs: number },
@@ -72,8 +72,8 @@ async function sendToLeader(
 
 /**
  * Reads a segment that this node leads, for a local client or another node. Returns `null` if this node is not the
- * leader or can't confirm it. Committed messages can be read without a lease, because they stay committed. Reporting
- * the end of the partition requires confirmation by a majority.
+ * leader or can't confirm its leadership. Committed messages can be read without a lease, because they stay committed.
+ * Reporting the end of the partition requires confirmation by a majority.
  *
  * @throws {OffsetOutOfRangeError}
  */
@@ -84,10 +84,10 @@ export async function readAsLeader(
   const led = ledBy(routes, request);
   if (led === null) return null;
   // The confirmation may take seconds. If messages arrive in the meantime, return them without waiting for it.
-  const isAboutEnd = () => request.count === 0 || request.offset >= leaderEndOffsetOf(led, request);
-  if (isAboutEnd()) {
-    const isEnd = await led.writer.confirmHighWatermark(isAboutEnd);
-    if (ledBy(routes, request) !== led || (!isEnd && isAboutEnd())) return null;
+  const readsAtEnd = () => request.count === 0 || request.offset >= leaderEndOffsetOf(led, request);
+  if (readsAtEnd()) {
+    const isEnd = await led.writer.confirmHighWatermark(readsAtEnd);
+    if (ledBy(routes, request) !== led || (!isEnd && readsAtEnd())) return null;
   }
   return await readLeaderSegment(routes, led, request);
 }
@@ -118,7 +118,9 @@ export async function readLeaderSegment(
   const readLocalLog = async () => {
     const count = Math.min(requested, led.readableEndOffset - offset);
     if (count <= 0) {
-      throw new UnavailableError("the messages are not yet written to the local disk");
+      throw new UnavailableError(
+        `offset ${offset} of ${request.partition} is not yet written to the local disk`,
+      );
     }
     return await readFromDisk(routes, { log: led.writer.log, offset: first, count, maxBytes });
   };

@@ -4,7 +4,7 @@
  * | module | responsibility |
  * | ------ | -------------- |
  * | `fetch.ts` | finds the segment, and checks whether the offset is known to be committed |
- * | `leader_reads.ts` | if it is not, reads from the leader, which confirms its high watermark |
+ * | `leader_reads.ts` | otherwise reads from the leader, which confirms its high watermark |
  * | `follower_reads.ts` | for a consumer in this zone, waits for the local replica |
  * | `segment_reads.ts` | selects the source: the local disk, a peer or the bucket |
  * | `partitions/cache/mod.ts` | caches and prefetches ranges |
@@ -13,7 +13,7 @@
  * `aborted_records.ts` then filters aborted transactions from the result.
  *
  * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader
- * epoch, and reads past holes. Uses `routing/` and `cache/`.
+ * epoch, and reads that skip data lost in a restore (`fetch_past_holes.ts`). Uses `routing/` and `cache/`.
  *
  * @module
  */

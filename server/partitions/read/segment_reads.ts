@@ -14,7 +14,7 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import { type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
-import { logNameOf, mustBeStored, readMessagesBefore } from "../../replication/mod.ts";
+import { logNameOf, openStoredLog, readMessagesBefore } from "../../replication/mod.ts";
 import {
   binary,
   defineService,
@@ -184,7 +184,7 @@ async function callReplicas(
       const { bytes, count, firstOffset } = entries;
       zones.countReceived(holder, bytes.length);
       if (firstOffset <= request.offset && request.offset < firstOffset + count) return entries;
-      failure = new Error(`the response from node ${holder} lacks offset ${request.offset}`);
+      failure = new Error(`node ${holder} did not return the requested offset ${request.offset}`);
     } catch (error) {
       failure = error;
       if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") rejection = error;
@@ -205,7 +205,7 @@ async function readFromBucket(
   request: ReadRequest & BlockingMode,
 ): Promise<LocatedMessages> {
   const { count, isNonBlocking, offset } = request;
-  const log = mustBeStored(routes.segments.storedLogs, request, { isNonBlocking, known });
+  const log = openStoredLog(routes.segments.storedLogs, request, { isNonBlocking, known });
   const maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
   let memory = {};
   const copy = (shared: Uint8Array) => {
@@ -232,7 +232,7 @@ async function movedSegment(
 ): Promise<SegmentInfo | null> {
   // If no node responded, a refresh would probably only delay the error.
   if (!(error instanceof Error && error.cause instanceof RemoteError)) return null;
-  await routes.refresh("a read failed").catch(() => {});
+  await routes.refresh("a segment read failed").catch(() => {});
   const partition = routes.partitionNow(request.partition);
   const segment = partition && segmentOf(partition, request.segment);
   if (segment?.generation !== (request.generation ?? 0)) return null;

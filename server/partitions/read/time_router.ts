@@ -42,10 +42,11 @@ interface Range {
 }
 
 /**
- * Finds the first message at or after a timestamp, or the first with the largest timestamp. Returns `null` if none
- * does.
+ * Finds the first message at or after a timestamp, or the first message with the largest timestamp. Returns `null` if
+ * there is no such message.
  *
- * @param options With `stopsAtHole`, returns the first offset of a hole that may contain the message. Default: throws.
+ * @param options Applies if the message may be in a hole, a range of offsets that a restore could not recover. With
+ * `stopsAtHole`, the result is the first offset of the hole. By default, the lookup throws.
  * @throws the errors of `fetchPartition()`.
  */
 export async function routeOffsetAt(
@@ -164,7 +165,7 @@ class TimeLookup {
     const likely = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
     if (likely === null) return null;
     let start = Math.max(messages.start, likely.start);
-    // Check the last record first. Most segments without a timestamp in metadata have none in their log either.
+    // Check the last record first. If metadata has no timestamp for a segment, its log usually has none either.
     const last = await this.recordAt(Math.max(start, likely.end - 1));
     if (last.largestMs < this.#timestampMs) return null;
     for (let end = last.start; start < end;) {

@@ -103,7 +103,8 @@ export class ZoneFetch {
     const view = followed.extend(viewOf(routes, known));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
-    // A rejected fetch doesn't wait for its RPC. With one RPC per fetch, client retries would use up all RPC slots.
+    // A fetch that fails here doesn't wait for its RPC. If each one sent an RPC, client retries would use up all RPC
+    // slots.
     const mayQuery = !isNetworkIsolated || followed.pendingCalls === 0;
     if (mayQuery && this.#requested.get(partition)?.followed !== followed) {
       const requested = { leader, followed, isConfirmed: false };

@@ -125,7 +125,7 @@ export const batchResult: Field<BatchResult> = {
   },
 };
 
-function mustHoldRecords(bytes: Uint8Array, count: number): Uint8Array {
+function validateRecords(bytes: Uint8Array, count: number): Uint8Array {
   const counts = countRecords(bytes);
   if (counts?.entryCount === count && counts.count === count) return bytes;
   throw new MalformedError(
@@ -146,7 +146,7 @@ export const consumedEntries: Field<ConsumedEntries> = {
     void writer.bool(isExhausted).u32(count).bytes(bytes),
   read(reader) {
     const isExhausted = reader.bool(), count = reader.u32();
-    return { isExhausted, count, bytes: mustHoldRecords(reader.bytes(), count) };
+    return { isExhausted, count, bytes: validateRecords(reader.bytes(), count) };
   },
 };
 
@@ -210,7 +210,7 @@ function writeEntries(
 
 function readEntries(reader: ByteReader): LocatedMessages {
   const firstOffset = reader.u64(), count = reader.u32();
-  return { bytes: mustHoldRecords(reader.rest(), count), count, firstOffset };
+  return { bytes: validateRecords(reader.rest(), count), count, firstOffset };
 }
 
 /** Whether a read may block on the bucket. */

@@ -45,12 +45,12 @@ import { ZoneTraffic } from "./zone_traffic.ts";
 
 /**
  * Backoff before calling the same leader again, unless metadata changes first. It starts short, because at a rollover
- * this node may learn of the new leader just before that leader does.
+ * this node may apply the leader change just before the new leader does.
  */
 const BACKOFF = new Backoff({ minMs: 1, maxMs: 250 });
 
 /** Backoff while the leader is disconnected, in milliseconds. A reconnect ends it early. */
-const RETRY_AWAY_MS = 1000;
+const DISCONNECTED_RETRY_MS = 1000;
 
 /** Time for which requests fail fast after one has timed out waiting for the leader, in milliseconds. */
 const UNAVAILABLE_FOR_MS = 10_000;
@@ -201,7 +201,9 @@ export class Routes {
     if (!mayBeRewritten) return false;
     const { generation, number } = segment;
     const target = { partition: partition.name, segment: number, generation };
-    if (!this.#metadata.state.isGone(target)) await this.refresh("a read failed").catch(() => {});
+    if (!this.#metadata.state.isGone(target)) {
+      await this.refresh("a segment read failed").catch(() => {});
+    }
     return this.#metadata.state.isGone(target);
   }
 
@@ -249,7 +251,7 @@ export class Routes {
     timeoutMs: number,
     otherwise: () => Promise<Other>,
   ): Promise<T | Other> {
-    // Must be in the same turn as the metadata lookup. See `awaitDrained` in `availability_announcer.ts`.
+    // No `await` may separate this from the metadata lookup. See `awaitDrained` in `availability_announcer.ts`.
     this.forwarded.begin(segment.leader);
     return attempt(segment, timeoutMs).then<T | Other, T | Other>((done) => {
       this.forwarded.end(segment.leader);
@@ -258,7 +260,7 @@ export class Routes {
       return done;
     }, (error) => {
       this.forwarded.end(segment.leader);
-      if (wasCertainlyNotDone(error) || (isRead && isResponseLost(error))) return otherwise();
+      if (hadNoEffect(error) || (isRead && isResponseLost(error))) return otherwise();
       throw asRequestError(error, partition, segment);
     });
   }
@@ -320,7 +322,7 @@ export class Routes {
       });
     }
     const leftMs = Math.max(0, deadlineMs - this.#clock.nowMs());
-    return this.#metadata.changeOf(partition, Math.min(RETRY_AWAY_MS, leftMs));
+    return this.#metadata.changeOf(partition, Math.min(DISCONNECTED_RETRY_MS, leftMs));
   }
 
   /** Whether there was recent contact with a majority of the replicas. Both appends and recovery need a majority. */
@@ -352,15 +354,16 @@ export class Routes {
    * @throws {UnknownTopicError | TopicRecreatedError}
    */
   async mustFindPartition(partition: string, id: string | null = null): Promise<PartitionInfo> {
-    const isMeant = (found: PartitionInfo) => id === null || this.topicIds.of(found.topic) === id;
+    const hasTopicId = (found: PartitionInfo) =>
+      id === null || this.topicIds.of(found.topic) === id;
     const known = this.partitionNow(partition);
-    if (known && isMeant(known)) return known;
+    if (known && hasTopicId(known)) return known;
     await this.refresh(
       `partition ${partition}${id === null ? "" : ` with topic id ${id}`} is unknown on this node`,
     );
     const found = this.partitionNow(partition);
     if (!found) throw new UnknownTopicError(partition);
-    if (!isMeant(found)) throw new TopicRecreatedError(partition);
+    if (!hasTopicId(found)) throw new TopicRecreatedError(partition);
     return found;
   }
 }
@@ -381,7 +384,7 @@ export async function ifLeading<T>(done: Promise<T | null>): Promise<T | null> {
 }
 
 /** Whether the error guarantees that the call had no effect, so that it is safe to retry. */
-function wasCertainlyNotDone(error: unknown): boolean {
+function hadNoEffect(error: unknown): boolean {
   return isNotLeading(error) || error instanceof PeerUnavailableError ||
     error instanceof OverloadedError ||
     (error instanceof RemoteError && error.code === RpcCode.overloaded);

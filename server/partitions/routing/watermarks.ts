@@ -24,7 +24,10 @@ export interface PartitionView extends Watermarks, BlockingMode {
   readonly aborted: readonly AbortedIn[];
 }
 
-/** Builds a view from local state: the leader's own, the last replication message, or metadata alone. */
+/**
+ * Builds a view from local state. The leader uses its own watermarks, a follower those of the last replication request,
+ * and any other node only metadata.
+ */
 export function viewOf(
   { segments }: { segments: Segments },
   partition: PartitionInfo,

@@ -33,7 +33,7 @@ export interface DataWaitOptions {
 }
 
 /** The result of one poll. */
-export interface Look {
+export interface PollResult {
   /** Whether there is enough data, or nothing to wait for. */
   readonly isSatisfied: boolean;
   /** Whether the poll found some data, but not enough. */
@@ -51,28 +51,28 @@ export interface PollOptions {
   readonly waitMs: number;
   /** Starts a wait for new data. */
   readonly growth: (places: readonly DataWaitTarget[], waitMs: number) => DataWait;
-  /** Awaits a wait. The implementation may cancel it. */
+  /** Blocks until the given wait ends. The implementation may cancel the wait. */
   readonly wait: (growth: DataWait) => Promise<void>;
   /** Whether to stop waiting. */
   readonly isOver: () => boolean;
 }
 
 /** Polls until satisfied or timed out, and returns the last result. No memory is reserved while it waits. */
-export async function longPoll<Found extends Look>(
-  look: () => Promise<Found>,
+export async function longPoll<Found extends PollResult>(
+  poll: () => Promise<Found>,
   { clock, growth, isOver, wait, waitMs }: PollOptions,
 ): Promise<Found> {
   let deadlineMs = clock.nowMs() + waitMs;
   /** Time at which data was first found. */
   let foundMs = Infinity;
   for (let rounds = 0;; rounds++) {
-    const found = await look();
+    const found = await poll();
     const nowMs = clock.nowMs();
     if (found.isSatisfied || nowMs >= deadlineMs || isOver()) return found;
     found.release?.();
     // A wait may end without new data, for example on a leader change.
     if (found.isSome || rounds > 0) {
-      // ⛔ Each poll rereads all data, so the delay doubles. Otherwise there could be 100 polls per second.
+      // ⛔ Each poll rereads all data, so the delay doubles each time. Otherwise there could be 100 polls per second.
       if (found.isSome) foundMs = Math.min(foundMs, nowMs);
       const pauseMs = Math.max(PAUSE_MS, nowMs - foundMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));

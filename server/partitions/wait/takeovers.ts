@@ -1,14 +1,14 @@
 /**
  * Shortens failover for Kafka clients. They send each request to the partition's leader, and back off for 0.1 to 1 s
- * after each unhelpful response.
+ * after each response that doesn't name a usable leader.
  *
  * - Clients request metadata as soon as a connection breaks, just before the new leader is chosen. The response is
  *   therefore delayed until the failover completes.
- * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until it returns, the consumer can't
- *   add a moved partition, and its metadata request is queued behind it. All nodes therefore shorten these waits
- *   briefly.
- * - If one response both moves a partition and omits the old leader, librdkafka often discards the move and retries
- *   only after a second. The old leader therefore stays in the broker list briefly.
+ * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until that fetch returns, the consumer
+ *   can't add a partition that has moved to the node, and its metadata request is queued behind the fetch. All nodes
+ *   therefore shorten their fetch waits for a short time after a failover.
+ * - If one metadata response both names a new leader and omits the old leader from the broker list, librdkafka often
+ *   ignores the new leader and retries only after a second. The old leader therefore stays in the list briefly.
  *
  * @module
  */
@@ -33,7 +33,7 @@ export interface TakeoversParts {
   readonly clock: Pick<Clock, "nowMs">;
   readonly metadata: Pick<Metadata, "changeOf" | "state">;
   readonly peers: Pick<Peers, "disconnectedSinceMs">;
-  readonly watermarkWatcher: Pick<WatermarkWatcher, "hurry">;
+  readonly watermarkWatcher: Pick<WatermarkWatcher, "shortenWaits">;
   /** Whether the node is unresponsive or has announced its shutdown. */
   readonly isLeaving: (node: number) => boolean;
 }
@@ -75,7 +75,7 @@ export class Takeovers {
     for (const id of nodes.keys()) {
       const before = this.#leads.get(id) ?? 0;
       this.#leads.set(id, leads.of(id));
-      if (leads.of(id) < before && isLeaving(id)) watermarkWatcher.hurry();
+      if (leads.of(id) < before && isLeaving(id)) watermarkWatcher.shortenWaits();
     }
   }
 }

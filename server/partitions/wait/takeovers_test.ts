@@ -13,7 +13,7 @@ async function waitsMs(replicas: number[]): Promise<number[]> {
     clock,
     metadata: { state, changeOf: (_, timeoutMs) => sleep(clock, timeoutMs) },
     peers: { disconnectedSinceMs: () => lostMs },
-    watermarkWatcher: { hurry: () => {} },
+    watermarkWatcher: { shortenWaits: () => {} },
     isLeaving: () => true,
   });
   const waits = [];

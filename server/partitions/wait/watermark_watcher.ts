@@ -183,7 +183,7 @@ export class WatermarkWatcher {
   }
 
   /** Called on a failover. Ends the waits of clients that follow leaders, and shortens their next waits. */
-  hurry(): void {
+  shortenWaits(): void {
     const nowMs = this.#clock.nowMs();
     const wasWaitShortened = nowMs < this.#shortWaitsUntilMs;
     this.#shortWaitsUntilMs = nowMs + POST_FAILOVER_PERIOD_MS;
@@ -218,7 +218,10 @@ export class WatermarkWatcher {
     return watched;
   }
 
-  /** ⛔ Whether the entry still gets updates. This node may have lost its lease while no fetch was waiting. */
+  /**
+   * ⛔ Whether the watched partition still receives updates. This node may have lost its lease while no fetch was
+   * waiting.
+   */
   #isFollowed(partition: string, { segment, waits }: WatchedPartition): boolean {
     if (waits.size > 0 || segment?.leader !== this.#routes.nodeId) return true;
     const led = this.#routes.segments.led(partition);
@@ -331,8 +334,9 @@ export class WatermarkWatcher {
 }
 
 /**
- * Serves a leader read for another node. A request with `waitMs` is a long poll from that node's watcher, which only
- * wakes clients. It needs a lower bound of the high watermark, not the exact end, so no leadership check is required.
+ * Serves a leader read for another node. A request with `waitMs` is a long poll from that node's watcher, which uses
+ * the result only to wake its fetches. A lower bound of the high watermark is sufficient for that, so no leadership
+ * check is required.
  */
 export async function longPollAsLeader(
   { routes, watermarkWatcher }: { routes: Routes; watermarkWatcher: WatermarkWatcher },

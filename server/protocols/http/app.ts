@@ -38,7 +38,7 @@ const DESCRIPTION = "The HTTP API for producing, consuming and administering a W
 
 /** Paths that require authentication: all except the login, the console's files, OpenAPI and the health checks. */
 const NEEDS_LOGIN = /^\/(v1\/(?!session$)|metrics$)/;
-/** Health checks. They skip all checks, because load balancers use any host name and the responses are public. */
+/** Health probes. They skip authentication and the host check, because load balancers may send any host name. */
 const IS_HEALTH = /^\/(live|ready)$/;
 /** The only route that streams its body line by line. */
 const TAKES_LINES = /^\/v1\/topics\/[^/]+\/messages$/;
@@ -89,7 +89,7 @@ export function makeApp(parts: HttpParts): App {
   };
   app.use(async (context, next) => {
     const { req } = context;
-    // ⛔ Read the body only on protected paths, because unauthenticated clients can request all others.
+    // ⛔ Read the body only on paths that require authentication. Anyone could send large bodies to the other paths.
     const isServed = NEEDS_LOGIN.test(req.path);
     const rejection = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??

@@ -66,7 +66,7 @@ export async function appendMessages(
   const batches = new Map<string, { message: Message; index: number }[]>();
   const routed: RoutedMessage[] = [];
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
-    mustHaveValidHeaders(headers, { dateMs: timestampMs, index });
+    validateHeaders(headers, { dateMs: timestampMs, index });
     // A retry may arrive on another connection and must choose the same partition.
     const chosenBy = key ??
       (idempotencyKey ? new TextEncoder().encode(idempotencyKey) : null);
@@ -102,7 +102,7 @@ export async function appendMessages(
 }
 
 /** @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the request. */
-export function mustHaveValidHeaders(
+export function validateHeaders(
   headers: Message["headers"],
   { dateMs, index }: { dateMs: number; index: number },
 ): void {
@@ -116,8 +116,8 @@ export function mustHaveValidHeaders(
 }
 
 /**
- * Appends tombstone copies. ⛔ They must follow the originals, which shadow the older values in the meantime. They must
- * not use the `Idempotency-Key`, because a retry writes only the missing copies and so has different batches.
+ * Appends tombstone copies. ⛔ Append them after the original tombstones, which hide the older values in the meantime.
+ * Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its batches would differ.
  */
 async function appendCopies(
   parts: AppendParts,
@@ -139,7 +139,10 @@ async function appendCopies(
   });
 }
 
-/** ⛔ Reports a partial write as `outcomeUnknown`. Other errors imply no write, so a retry would create duplicates. */
+/**
+ * ⛔ Reports a partial write as `outcomeUnknown`. Any other error code implies that nothing was written, so the client
+ * would retry and create duplicates.
+ */
 function errorOf(
   errors: readonly unknown[],
   { all, stored }: { all: number; stored: number },
@@ -151,11 +154,11 @@ function errorOf(
   if (conflict !== undefined) {
     return explained(conflict, `stored ${stored} of ${all} messages`);
   }
-  const { code, detail } = problemOf(errors[0]);
+  const { detail } = problemOf(errors[0]);
   return new HttpError(
     504,
     "outcomeUnknown",
-    `stored ${stored} of ${all} messages; other partitions failed (${code}: ${detail}): ` +
+    `stored ${stored} of ${all} messages; other partitions failed (${detail}): ` +
       "retry only if the request has an Idempotency-Key",
     { cause: errors[0] },
   );
@@ -189,8 +192,8 @@ export async function appendLines(
     const cause = error instanceof RangeError
       ? new TooLargeError(`a line exceeds ${parts.maxFrameBytes} bytes`)
       : error;
-    const { position: { count }, storedBehind } = appender;
-    const more = storedBehind === 0 ? "" : `, and ${storedBehind} after it`;
+    const { position: { count }, storedAfterFailure } = appender;
+    const more = storedAfterFailure === 0 ? "" : `, and ${storedAfterFailure} after it`;
     throw explained(cause, `${count} lines were stored before the error${more}`);
   }
   return appender.position;
@@ -213,7 +216,7 @@ class LineAppender {
   /** The offset range of the lines that were stored before the first failure. */
   position: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
   /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
-  storedBehind = 0;
+  storedAfterFailure = 0;
 
   constructor(
     parts: AppendParts,
@@ -268,7 +271,7 @@ class LineAppender {
     sent.catch(() => {}); // handled below, in order
     const counted = this.#counted = this.#counted.then(() => sent).then((offset) => {
       if (this.#failure !== null) {
-        this.storedBehind += count;
+        this.storedAfterFailure += count;
         return;
       }
       this.position = {

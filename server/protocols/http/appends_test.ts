@@ -45,7 +45,7 @@ Deno.test("appendLines() reports how many lines were stored before and after a r
   const options = { lines: lines(), onStored: () => {}, partition: undefined };
   await assert.rejects(appendLines(parts, "logs", options), {
     status: 507,
-    message: /: 2 lines were stored before that, and 1 of those behind it$/,
+    message: /: 2 lines were stored before the error, and 1 after it$/,
   });
   assert.deepEqual(counts, [2, 1, 1]);
 });
@@ -96,7 +96,10 @@ Deno.test("appendMessages() reports whether other partitions stored some of the 
   const send = () => appendMessages(parts, "logs", { idempotencyKey: undefined, messages });
   assert.deepEqual((await send()).map(({ offset }) => offset), [7, 7, 8]);
   failing.add("logs/0");
-  await assert.rejects(send(), { status: 504, message: /^stored 2 of 3 messages, .*no leader/ });
+  await assert.rejects(send(), {
+    status: 504,
+    message: /^stored 2 of 3 messages; other partitions failed \(unavailable: no leader\)/,
+  });
   rejection = new HttpError(409, "idempotencyKeyReused", "the key was used before");
   await assert.rejects(send(), { status: 409, message: /used before: stored 2 of 3 messages$/ });
   rejection = new UnavailableError("no leader");

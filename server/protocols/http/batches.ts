@@ -18,7 +18,7 @@ import {
 } from "../../records/mod.ts";
 import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../features/queues/mod.ts";
-import { mustFit, mustHaveValidHeaders } from "./appends.ts";
+import { mustFit, validateHeaders } from "./appends.ts";
 import type { HttpParts } from "./open_http.ts";
 import { ReadReservation } from "./read_reservation.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
@@ -171,7 +171,7 @@ function checkHeaders(
   const reader = new BatchReader(batch), startMs = decompression.nowMs();
   try {
     for (let index = 0; reader.next(); index++) {
-      mustHaveValidHeaders(reader.message(index).headers, { dateMs, index });
+      validateHeaders(reader.message(index).headers, { dateMs, index });
     }
   } finally {
     decompression.spendSince(startMs, batch.length);

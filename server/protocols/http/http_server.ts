@@ -2,6 +2,7 @@
  * Parses HTTP requests with `node:http` and passes them to the application.
  *
  * The server never listens on a port. `serve` passes it each connection, over any transport (TCP, TLS or a test's).
+ * docs/internals/memory.md defines rule Y5.
  *
  * @module
  */
@@ -197,7 +198,11 @@ function requestOf(
     url.startsWith("/") ? `http://${headers.host ?? "localhost"}${url}` : url,
   );
   if (address === null) {
-    return new HttpError(400, "invalidRequest", "invalid request URL or Host header");
+    return new HttpError(
+      400,
+      "invalidRequest",
+      "the request path and Host header form no valid URL",
+    );
   }
   return new Request(address, {
     // `Request` forbids TRACE. The substitute matches no route either.

@@ -1,5 +1,5 @@
 /**
- * Serves the requests of one HTTP connection.
+ * Serves the requests of one HTTP connection. docs/internals/memory.md defines rule Y5.
  *
  * @module
  */
@@ -116,7 +116,8 @@ export class HttpSession implements Session {
       const server = await this.#load();
       server.serve(this);
       await this.#ended.promise;
-      // ⛔ Y5: a running handler counts as a connection. Otherwise clients that disconnect could start unlimited handlers.
+      // ⛔ Y5: count the connection until its handler returns. Otherwise clients could start unlimited handlers by
+      // sending a request and disconnecting.
       await this.#responded;
     } finally {
       this.stream.destroy();

@@ -162,14 +162,20 @@ Deno.test("HttpSession explains why a request is invalid and what is allowed", a
   const reset = "POST /v1/groups/billing/reset";
   for (
     const [response, expected] of [
-      [await ask(`GET ${messages}?last=2`), /400 .*no parameter last here: use .*offset,.*count/s],
-      [await ask(`${reset}?dryRun=true`, "{}"), /400 .*no parameter dryRun here.*has none/s],
-      [await ask(`GET ${messages}?time=yesterday`), /time: write it as 2026-/],
-      [await ask(`POST ${messages}`, '{"vale":"1"}'), /vale is unknown here: use value, key/],
+      [
+        await ask(`GET ${messages}?last=2`),
+        /400 .*unknown query parameter last: use .*offset,.*count/s,
+      ],
+      [
+        await ask(`${reset}?dryRun=true`, "{}"),
+        /400 .*unknown query parameter dryRun: .*takes no parameters/s,
+      ],
+      [await ask(`GET ${messages}?time=yesterday`), /time: expected 2026-/],
+      [await ask(`POST ${messages}`, '{"vale":"1"}'), /unknown field vale: use value, key/],
       [await ask(reset, '{"topic":"logs","to":"last"}'), /"detail":"to: [^;]*first[^;]*end/],
       [
         await ask(reset, '{"topic":"logs"}', "application/merge-patch+json"),
-        /400 .*offset: it is missing/s,
+        /400 .*offset: required/s,
       ],
       [await ask(reset, "{}", "text/plain"), /415 .*Content-Type: application\/json/s],
       [await ask(`GET ${messages}`), /404 .*unknown topic logs/s],
@@ -188,11 +194,11 @@ Deno.test("HttpSession rejects JSON with too many values, and stops at the first
   };
   const list = (item: string, count: number) => `[${`${item},`.repeat(count - 1)}${item}]`;
   const messages = "topics/logs/messages";
-  const values = /413 .*more than \d+ values: send it in parts/s;
+  const values = /413 .*exceeds \d+ JSON values: split it into several requests/s;
   assert.match(await ask(messages, list("1", 1_000_000)), values);
   assert.match(await ask("topics", `{"name":${list("{}", 10_000)}}`), values);
   const wrong = `[{"value":"1"},${list('{"vale":"1"}', 30_000).slice(1)}`;
-  assert.match(await ask(messages, wrong), /"detail":"1\.value: it is missing; 1: vale is unknown/);
+  assert.match(await ask(messages, wrong), /"detail":"1\.value: required; 1: unknown field vale/);
   client.close();
   await client.ended;
 });
@@ -222,7 +228,10 @@ Deno.test("HttpSession rejects compressed bodies instead of storing them undecod
   for (const type of ["text/plain", "application/x-ndjson"]) {
     const head = POST.replace("text/plain", type);
     await client.send(`${head}Content-Encoding: gzip\nContent-Length: 0\n\n`);
-    assert.match(await client.until(/}\n$/), /^HTTP\/1\.1 415 .*not with gzip/s);
+    assert.match(
+      await client.until(/}\n$/),
+      /^HTTP\/1\.1 415 .*unsupported Content-Encoding gzip/s,
+    );
   }
   await client.send(`${POST}Content-Encoding: identity\nContent-Length: 1\n\n1`);
   assert.match(await client.until(/}\n$/), /"offset":0/);
@@ -241,8 +250,8 @@ Deno.test("HttpSession handles pipelined requests sequentially, up to a limit", 
   const request = `GET /v1/nothing HTTP/1.1\n${head}`;
   const client = new TestClient({ logIn });
   await client.send(`${request.repeat(PIPELINED_MAX - 1)}GET /v1/last HTTP/1.1\n${head}`);
-  const results = await client.until(/last is not here/);
-  assert.equal(results.match(/nothing is not here/g)?.length, PIPELINED_MAX - 1);
+  const results = await client.until(/no route for \/v1\/last/);
+  assert.equal(results.match(/no route for \/v1\/nothing/g)?.length, PIPELINED_MAX - 1);
   assert.equal(most, 1);
   await client.send(request.repeat(PIPELINED_MAX + 1));
   await client.ended;

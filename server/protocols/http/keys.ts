@@ -7,7 +7,7 @@
 import { createRoute, z } from "@hono/zod-openapi";
 import type { KeyLookupResult, TableRow } from "../../features/compaction/key_lookup/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
-import { takeBytes } from "./messages.ts";
+import { reservePageBytes } from "./messages.ts";
 import { HttpError } from "./problems.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
@@ -99,7 +99,7 @@ export function keyRoutes(): App {
         search: ENCODER.encode(search),
         after: after === undefined ? null : decode("after", after),
         count: limit,
-        bytesMax: takeBytes(session.client, signal),
+        bytesMax: reservePageBytes(session.client, signal),
       },
     );
     const { rows } = page;
@@ -167,6 +167,6 @@ function decode(name: string, text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text, { alphabet: "base64url" });
   } catch {
-    throw new HttpError(400, "invalidRequest", `${name}: ${text} is not valid base64url`);
+    throw new HttpError(400, "invalidRequest", `invalid ${name} "${text}": expected base64url`);
   }
 }

@@ -11,7 +11,7 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { assertLocal, type Scheduler } from "../../../world/mod.ts";
 import { WRITE_CHUNK_BYTES } from "../mod.ts";
-import { controlCharsIn, ESCAPED_SHARE_MAX } from "./message_json.ts";
+import { controlCharsIn, ESCAPED_FRACTION_MAX } from "./message_json.ts";
 
 /**
  * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller chunks would let a
@@ -76,7 +76,7 @@ export class LargeValues {
       assertLocal(value !== undefined, "every placeholder has a value");
       parts.push(json.subarray(start, at + 1));
       parts.push(...await this.#asText(value) ?? await this.#asBase64(value));
-      // Free the copy now. It has survived several turns, so otherwise only a major GC would free it.
+      // Free the copy now. It has survived several event loop turns, so otherwise only a major GC would free it.
       value.buffer.transfer(0);
       start = end + 1;
     }
@@ -93,7 +93,7 @@ export class LargeValues {
       if (!isUtf8(chunk)) return null;
       const lengthBytes = escapedLengthOf(chunk);
       if (lengthBytes > chunk.length) controls += controlCharsIn(chunk);
-      if (controls > ESCAPED_SHARE_MAX * bytes.length) return null;
+      if (controls > ESCAPED_FRACTION_MAX * bytes.length) return null;
       parts.push(escapedCopyOf(chunk, lengthBytes));
     }
     return [...parts, Uint8Array.of(QUOTE)];

@@ -24,7 +24,7 @@ const CHUNK_MESSAGES = 100;
 const FILTERED_CHUNK_MESSAGES = 5000;
 /** Maximum number of consecutive reads that return only aborted messages before control returns to the caller. */
 const EMPTY_READS_MAX = 8;
-/** Maximum number of partitions that wait for the bucket concurrently. A node caches 64 blocks. */
+/** Maximum number of partitions that read from the bucket concurrently. A node caches only 64 blocks of bucket data. */
 const AWAITED_PARTITIONS_MAX = 32;
 
 /** Read offsets by partition. A forward read starts at the offset, and a backward read starts just below it. */

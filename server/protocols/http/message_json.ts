@@ -51,7 +51,7 @@ const DATE_MS_MAX = 8.64e15;
 /** Size of a large value. ⛔ JSON escapes a control character as six bytes, so large values with many use Base64. */
 const LONG_BYTES = 64 * 1024;
 /** Maximum fraction of control characters in a large value that is sent as a string. */
-export const ESCAPED_SHARE_MAX = 0.1;
+export const ESCAPED_FRACTION_MAX = 0.1;
 
 /** Collects large values and returns a placeholder for each (large_values.ts). */
 export interface LargeValueSink {
@@ -127,7 +127,7 @@ function bytesJson(
 }
 
 function isMostlyEscaped(bytes: Uint8Array): boolean {
-  return controlCharsIn(bytes) > ESCAPED_SHARE_MAX * bytes.length;
+  return controlCharsIn(bytes) > ESCAPED_FRACTION_MAX * bytes.length;
 }
 
 /** Counts the bytes that JSON escapes as `\u00XX`. */

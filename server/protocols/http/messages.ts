@@ -27,7 +27,7 @@ import { HttpError } from "./problems.ts";
 import { ReadReservation, UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
-import { mustDescribe } from "./topics.ts";
+import { requireTopic } from "./topics.ts";
 import {
   count,
   integer,
@@ -191,7 +191,7 @@ export function messageRoutes(parts: HttpParts): App {
     const { session } = context.env;
     const query = context.req.valid("query");
     const broker = context.var.access.broker();
-    const bytesMax = takeBytes(session.client, context.req.raw.signal);
+    const bytesMax = reservePageBytes(session.client, context.req.raw.signal);
     const reading = await beginReading(parts, context.env, {
       broker,
       query,
@@ -293,7 +293,7 @@ async function beginReading(
     topic: string;
   },
 ): Promise<Reading> {
-  const topic = await mustDescribe(broker, name);
+  const topic = await requireTopic(broker, name);
   const selection = await startOf(broker, topic, query);
   const { after, offset, time } = query;
   const isBackward = !isLive && after === undefined && offset === undefined && time === undefined;
@@ -372,7 +372,7 @@ export function pageBytes(budget: BufferBudget): number {
 }
 
 /** Reserves memory for a page until the response is sent. Returns the page size limit, which is small if that fails. */
-export function takeBytes({ budgets, guard }: AcceptedClient, closed: AbortSignal): number {
+export function reservePageBytes({ budgets, guard }: AcceptedClient, closed: AbortSignal): number {
   const budget = budgets.responses;
   if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return UNRESERVED_READ_BYTES;
   guard.detach(untilAborted([closed]).then(() => budget.give(PAGE_BYTES_MAX)));

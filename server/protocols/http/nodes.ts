@@ -233,8 +233,8 @@ const createBackupFolder = createRoute({
   method: "post",
   path: "/v1/backup/folders",
   summary: "Move the backup to a new prefix",
-  description: "Resolves a backup conflict with a clone of this cluster in favor of this one. " +
-    "The old prefix is closed, and its segments are copied.",
+  description: "Use it if a clone of this cluster writes to the same backup. " +
+    "This cluster stops writing to the old prefix, and copies its segments to the new one.",
   responses: { 202: jsonOf(BackupFolder, "The move has started"), ...PROBLEMS },
 });
 
@@ -249,24 +249,24 @@ export function nodeRoutes(): App {
       broker.overview(),
       describeNodes(broker, listener),
     ]);
-    const { partitions, recent, segments, topics, troubled, unhealthyCount, urgentCount } =
+    const { partitions, recent, segments, topics, unhealthy, unhealthyCount, urgentCount } =
       overview;
     const problems = problemsOf({
-      asked: local,
+      queriedNode: local,
       statuses: statuses.values(),
       nodes,
-      partitions: troubled,
+      partitions: unhealthy,
       misplaced: overview.misplaced,
       expectedNodes: overview.expectedNodes,
       notBackedUp: overview.notBackedUp,
     });
     problems.push(...await oldTransactions(broker, statuses.values()));
     if (overview.isRestored) problems.push(RESTORED_NOTE);
-    const hidden = unhealthyCount - troubled.length;
-    if (hidden > 0) {
-      const text = `${hidden} more partitions have problems`;
+    const omitted = unhealthyCount - unhealthy.length;
+    if (omitted > 0) {
+      const text = `${omitted} more partitions have problems`;
       problems.push({
-        severity: urgentCount > troubled.length ? "warning" : "note",
+        severity: urgentCount > unhealthy.length ? "warning" : "note",
         text,
         advice: "Fix the listed problems first. Most have the same cause",
       });
@@ -331,7 +331,7 @@ export function nodeRoutes(): App {
   return app;
 }
 
-/** Reports long-running transactions. Queries the coordinator only if one exists, because it may be unavailable. */
+/** Reports long-running transactions. The coordinator may be unavailable, so it is queried only if there are any. */
 async function oldTransactions(
   broker: Broker,
   statuses: Iterable<NodeStatus>,

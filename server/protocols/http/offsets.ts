@@ -22,7 +22,7 @@ import {
   TopicName,
   TopicPath,
 } from "./schemas.ts";
-import { mustDescribe } from "./topics.ts";
+import { requireTopic } from "./topics.ts";
 
 /** Maximum number of partition lookups that one request starts per event loop turn. */
 const LOOKUPS_PER_TURN = 500;
@@ -82,7 +82,7 @@ export function offsetRoutes(): App {
     const names = await broker.partitions.allOf(partitionIn(topic, partition));
     const ranges = await findRanges(broker, names, context.env.session.client.budgets.turns);
     // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or commit fails.
-    const topicId = ranges[0]!.topicId ?? (await mustDescribe(broker, topic)).topicId;
+    const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
     const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
     const partitions = names.map((name, i) => {
       const { first: startOffset, stable: endOffset } = ranges[i]!, commit = commits?.get(name);

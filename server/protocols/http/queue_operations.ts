@@ -150,11 +150,11 @@ export function queueOperationRoutes(): App {
     if (outcome === "done") return context.body(null, 204);
     if (outcome === "deleted") {
       const detail =
-        `the message of dead letter ${deadLetterOffset} was deleted from ${name.topic} and cannot be appended again`;
+        `cannot redrive dead letter ${deadLetterOffset}: the original message was deleted from ${name.topic}`;
       throw new HttpError(410, "offsetOutOfRange", detail);
     }
     const detail =
-      `queue ${name.queue} has no dead letter at offset ${deadLetterOffset}, or it was already redriven`;
+      `no dead letter at offset ${deadLetterOffset} in queue ${name.queue}: check whether it was already redriven`;
     throw new HttpError(404, "unknownDeadLetter", detail);
   });
   return app;

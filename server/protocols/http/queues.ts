@@ -23,7 +23,7 @@ import {
   unknownQueue,
 } from "../../features/queues/mod.ts";
 import { type LargeValueSink, Message, messageJson, timeText } from "./message_json.ts";
-import { pageBytes, takeBytes } from "./messages.ts";
+import { pageBytes, reservePageBytes } from "./messages.ts";
 import { HttpError, problemOf } from "./problems.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import {
@@ -255,7 +255,7 @@ const release = acknowledgeRoute("release", {
   summary: "Release jobs for another delivery attempt",
   more: {
     reason,
-    delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's retry delay"),
+    delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's backoff"),
     started: z.boolean().optional().describe(
       "false if the worker has not started these jobs. No attempt is counted, and no default delay applies",
     ),
@@ -366,7 +366,8 @@ export function queueRoutes(): App {
     const { action, offset, ...target } = context.req.valid("param");
     const { queues } = context.var.access.broker();
     if (await queues.decide(target, offset, action)) return context.body(null, 204);
-    const text = `message ${offset} is acknowledged, dead-lettered, or not among the listed jobs`;
+    const text =
+      `message ${offset} of ${target.topic}/${target.partition} is not among the listed pending jobs of queue ${target.queue}`;
     throw new HttpError(409, "leaseLost", text);
   });
   addWorkerRoutes(app);
@@ -400,7 +401,7 @@ function addWorkerRoutes(app: App): void {
       bytesMax: () => pageBytes(client.budgets.responses),
       signals: [closed, session.finishing],
     });
-    if (acquired.length > 0) takeBytes(client, closed);
+    if (acquired.length > 0) reservePageBytes(client, closed);
     const jobs = acquired.flatMap((messages) =>
       jobsOf(messages, { holder, largeValues: context.env.largeValues })
     );

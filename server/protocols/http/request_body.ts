@@ -35,11 +35,11 @@ export class RequestBody {
     const { budgets, guard } = session.client;
     this.#largeRequest = new LargeRequest(budgets, session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
-    const isEndless = mediaTypeOf(type) === LINES_TYPE;
+    const isLineStream = mediaTypeOf(type) === LINES_TYPE;
     /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
     let lineBytes = 0;
     const expectedBytes = () => {
-      if (isEndless) return lineBytes < LARGE_REQUEST_BYTES_MIN ? 0 : bytesMax;
+      if (isLineStream) return lineBytes < LARGE_REQUEST_BYTES_MIN ? 0 : bytesMax;
       if (length !== undefined) return Math.min(Number(length), bytesMax);
       return session.bodyBytes < LARGE_REQUEST_BYTES_MIN ? 0 : bytesMax;
     };
@@ -52,10 +52,10 @@ export class RequestBody {
             incoming.pause();
             if (this.problem !== null) return;
             session.bodyBytes += chunk.length;
-            const lineEnd = isEndless ? chunk.lastIndexOf(LINE_FEED) : -1;
+            const lineEnd = isLineStream ? chunk.lastIndexOf(LINE_FEED) : -1;
             lineBytes = lineEnd < 0 ? lineBytes + chunk.length : chunk.length - lineEnd - 1;
             if (lineEnd >= 0) this.#largeRequest.arrived()?.();
-            if (isEndless || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
+            if (isLineStream || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
             this.problem = new HttpError(
               413,
               "tooLarge",
@@ -77,12 +77,12 @@ export class RequestBody {
       },
       pull: async () => {
         // Release the state reservation. A line stream can last for days and has no per-partition state.
-        if (isEndless) session.admission.releaseState();
+        if (isLineStream) session.admission.releaseState();
         const reserving = this.#isReleased
           ? undefined
           : this.#largeRequest.begin(expectedBytes(), session.bodyBytes);
         if (reserving !== undefined) await this.#take(reserving);
-        session.mayPause = isEndless;
+        session.mayPause = isLineStream;
         incoming.resume();
       },
     }, { highWaterMark: 0 });

@@ -7,7 +7,7 @@
  *   which this node never approves.
  * - DNS rebinding: a page on `evil.example` can make that name resolve to this node, and is then same-origin. Such
  *   requests have a public name in `Host`. The page has no credentials and the node has no certificate for the name,
- *   so this affects only open nodes over plain HTTP.
+ *   so this affects only nodes without authentication that serve plain HTTP.
  *
  * Behind a proxy, `Host` may be the node's address instead of the browser's. Browsers also send `Sec-Fetch-Site` only
  * over HTTPS or to `localhost`. If neither header helps, the origin must match the origin of the login page.
@@ -75,13 +75,13 @@ export function rejectionOf(
   const site = request.headers.get("sec-fetch-site");
   if (page?.host === host && (site === null || site === "none")) return null;
   // ⛔ If a proxy has rewritten `Host`, only `Origin` reveals DNS rebinding against the proxy.
-  const isReal = !isOpen || page?.protocol === "https:" ||
+  const isTrustedOrigin = !isOpen || page?.protocol === "https:" ||
     (page !== null && isKnown(page.hostname));
-  if (site === "same-origin" && isReal) return null;
+  if (site === "same-origin" && isTrustedOrigin) return null;
   const isFromLogin = !isOpen && origin !== null && origin === loginOrigin;
   if (site === null && isFromLogin && !canBeForm(request)) return null;
   const detail = `cross-origin request from ${origin ?? "another site"} is not allowed`;
-  const hint = "a proxy in front of this node must use HTTPS or forward the browser's Host " +
+  const hint = "configure the proxy to use HTTPS or to forward the browser's Host " +
     "(nginx: proxy_set_header Host $http_host), or create a user first (walrus cli users add)";
   return new HttpError(403, "foreignOrigin", isOpen ? `${detail}: ${hint}` : detail);
 }

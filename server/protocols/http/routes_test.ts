@@ -29,16 +29,16 @@ Deno.test("newApp() returns human-readable validation errors", async () => {
   assert.equal(await detailOf("?partition=3", { value: "x" }), "");
   assert.equal(
     await detailOf("?partition=first", { value: "x" }),
-    "partition: write a whole number from 0 to 99999",
+    "partition: expected an integer from 0 to 99999",
   );
   assert.equal(
     await detailOf("?partition=9".padEnd(40, "9"), { value: "x" }),
-    "partition: write a whole number from 0 to 99999",
+    "partition: expected an integer from 0 to 99999",
   );
-  assert.equal(await detailOf("", { key: "x" }), "value: it is missing");
+  assert.equal(await detailOf("", { key: "x" }), "value: required");
   assert.equal(
     await detailOf("", { text: "x" }),
-    "value: it is missing; text is unknown here: use value, key, headers, partition",
+    "value: required; unknown field text: use value, key, headers, partition",
   );
 });
 

@@ -221,7 +221,7 @@ export function topicRoutes(): App {
     const { partitions, settings } = context.req.valid("json");
     const broker = context.var.access.broker();
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
-    const known = await mustDescribe(broker, topic);
+    const known = await requireTopic(broker, topic);
     const added = known.partitions.length === partitions ? undefined : partitions;
     // Adding partitions is irreversible, so do it last, after every other step has succeeded.
     if (added !== undefined) await broker.addPartitions(topic, added, { validateOnly: true });
@@ -231,7 +231,7 @@ export function topicRoutes(): App {
   });
   app.openapi(deleteTopic, async (context) => {
     const broker = context.var.access.broker();
-    const { name } = await mustDescribe(broker, context.req.valid("param").topic);
+    const { name } = await requireTopic(broker, context.req.valid("param").topic);
     // ⛔ Don't default to the locally known id. It may be stale, and belong to an earlier topic of the same name.
     await broker.deleteTopic(name, context.req.valid("query").id ?? null);
     return context.body(null, 204);
@@ -248,7 +248,7 @@ export function topicRoutes(): App {
 }
 
 /** @throws {UnknownTopicError} */
-export async function mustDescribe(broker: Broker, topic: string): Promise<TopicDescription> {
+export async function requireTopic(broker: Broker, topic: string): Promise<TopicDescription> {
   const description = await broker.describeTopic(topic);
   if (description === null) throw new UnknownTopicError(topic);
   return description;
@@ -262,7 +262,7 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
     isVisible: (topic: string) => topic === name,
   };
   // This refreshes the metadata if the topic is not known locally.
-  await mustDescribe(broker, name);
+  await requireTopic(broker, name);
   const [found] = (await broker.selectTopics(exactly)).topics;
   if (found === undefined) throw new UnknownTopicError(name);
   const stored = broker.storedBytes();

@@ -14,8 +14,8 @@ import {
   type AppendParts,
   encodeHttpBatch,
   keyReusedError,
-  mustHaveValidHeaders,
   partitionFor,
+  validateHeaders,
 } from "./appends.ts";
 import { GroupName } from "./groups.ts";
 import { messageOf, NewMessage } from "./message_json.ts";
@@ -167,7 +167,7 @@ export function transactionRoutes(parts: HttpParts): App {
         await broker.transactionCalls.abortHanging(name, { ...open, epoch: open.producerEpoch });
       }
     } else if (!await broker.transactionCalls.abort(row.id)) {
-      const detail = `the transaction of ${row.id} is already committing or aborting`;
+      const detail = `transaction ${row.id} is already committing or aborting`;
       throw new HttpError(409, "invalidTransactionState", detail);
     }
     return context.body(null, 204);
@@ -252,7 +252,7 @@ async function batchesOf(
   const routed: RoutedMessage[] = [];
   for (const [index, { time, topic, ...json }] of messages.entries()) {
     const { headers, key, partition, value } = messageOf(json);
-    mustHaveValidHeaders(headers, { dateMs: nowMs, index });
+    validateHeaders(headers, { dateMs: nowMs, index });
     // Skip repeated lookups, whose cost is linear in the topic's partition count.
     const named = partition === undefined ? "" : partitionName(topic, partition);
     const name = batches.has(named) ? named : await partitionFor(parts, topic, { key, partition });

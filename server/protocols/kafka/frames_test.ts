@@ -178,9 +178,12 @@ function metadataRequest(count: number): Uint8Array {
 }
 
 Deno.test("decodeRequest() rejects an array count that exceeds the request's content", () => {
-  assert.throws(() => decodeRequest(metadataRequest(2 ** 31 - 1)), /More than 100000/);
+  assert.throws(
+    () => decodeRequest(metadataRequest(2 ** 31 - 1)),
+    /limit of 100000 array elements/,
+  );
   assert.throws(() => decodeRequest(metadataRequest(ELEMENTS_MAX)), /Truncated input/);
-  assert.throws(() => decodeRequest(metadataRequest(-2)), /length .* is -2/);
+  assert.throws(() => decodeRequest(metadataRequest(-2)), /Invalid length -2 before byte/);
 });
 
 Deno.test("decodeRequest() applies the element limit across all arrays", () => {
@@ -191,7 +194,10 @@ Deno.test("decodeRequest() applies the element limit across all arrays", () => {
   const header = { api: "DeleteRecords", version: 2, clientId: null, correlationId: 1 } as const;
   const encode = (body: RequestOf<"DeleteRecords">) => encodeRequest(header, body);
   assert.ok(decodeRequest(encode({ topics: topics.slice(1), timeoutMs: 1 })));
-  assert.throws(() => decodeRequest(encode({ topics, timeoutMs: 1 })), /More than 100000/);
+  assert.throws(
+    () => decodeRequest(encode({ topics, timeoutMs: 1 })),
+    /limit of 100000 array elements/,
+  );
 });
 
 Deno.test("decodeRequest() reports the unsupported API and version", () => {

@@ -108,7 +108,7 @@ export class KafkaSession implements Session {
   #inFlightBytes = 0;
   /** Resolves when any in-flight Produce request completes. */
   #oneDone: PromiseWithResolvers<void> | null = null;
-  /** Resolves when the last Produce request has started all its appends. Until then, it needs the read buffer. */
+  /** Resolves when the last Produce request has started all its appends. The read buffer must not be reused earlier. */
   #heldBack: Promise<void> | null = null;
   #isSarama = false;
   #reads = 0;
@@ -126,7 +126,7 @@ export class KafkaSession implements Session {
   /** A pending read that started during a long poll. */
   #ahead: Promise<number | null> | null = null;
   /** Whether the client has closed its sending side. It may still read responses. */
-  #hasLeft = false;
+  #isInputClosed = false;
   #appends: { broker: Broker; ordered: OrderedAppends } | null = null;
   #shareSessions: ShareSessions | null = null;
 
@@ -158,12 +158,12 @@ export class KafkaSession implements Session {
       large,
       delayMs: client.delayMs,
       served: SERVED,
-      takesParts: () => client.connection.direct?.sendParts !== undefined,
+      supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       holdBack: (until) => this.#heldBack = until,
-      isFinishing: () => this.#isFinishing || this.#hasLeft,
+      isFinishing: () => this.#isFinishing || this.#isInputClosed,
       // ⛔ Don't retain the name. Any client could send a very long one on each of its connections.
       setLibrary: (name) => this.#isSarama = name === "sarama",
       held: () => ({
@@ -219,7 +219,7 @@ export class KafkaSession implements Session {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Records the first failure. Bugs are logged immediately, because they may occur second or after `run` returns. */
+  /** Records the first failure. A bug is logged immediately, because it may follow another failure or `run`. */
   #recordFailure(error: unknown): void {
     if (isBug(error)) this.#client.guard.fail(error);
     else this.#failure ??= error;
@@ -243,7 +243,7 @@ export class KafkaSession implements Session {
     this.#client.guard.detach(closed);
   }
 
-  /** Shuts down between requests, because a producer resends a dropped request only after a backoff of 0.1 s. */
+  /** Shuts down once no request is in flight. A producer would resend a dropped request only after a 0.1 s backoff. */
   finishWhenIdle(): void {
     this.#finishesWhenIdle = true;
     if (this.#inFlight === 0 && !this.#isFinishing) this.finish();
@@ -598,7 +598,7 @@ export class KafkaSession implements Session {
 
   async #waitFor(dataWait: DataWait): Promise<void> {
     this.#wait = dataWait;
-    if (this.#isFinishing || this.#hasLeft) dataWait.cancel();
+    if (this.#isFinishing || this.#isInputClosed) dataWait.cancel();
     else this.#readAhead();
     await dataWait.done;
     this.#wait = null;
@@ -607,8 +607,9 @@ export class KafkaSession implements Session {
   /** Keeps reading during a long poll, to detect when the client disconnects. */
   #readAhead(): void {
     const { bufferedBytes, pendingBytes } = this.#reader;
-    const isMuch = bufferedBytes >= READ_AHEAD_BYTES_MAX || pendingBytes >= LARGE_REQUEST_BYTES_MIN;
-    if (this.#ahead !== null || isMuch) return;
+    const isAtLimit = bufferedBytes >= READ_AHEAD_BYTES_MAX ||
+      pendingBytes >= LARGE_REQUEST_BYTES_MIN;
+    if (this.#ahead !== null || isAtLimit) return;
     this.#ahead = this.#client.connection.read(this.#reader.space());
     this.#client.guard.detach(this.#ahead.then(this.#onReadAhead, () => this.#onReadAhead(null)));
   }
@@ -616,7 +617,7 @@ export class KafkaSession implements Session {
   readonly #onReadAhead = (count: number | null): void => {
     if (!this.#isServing) return; // `#serveReads` awaits this read
     if (count === null) {
-      this.#hasLeft = true;
+      this.#isInputClosed = true;
       return this.#wait?.cancel();
     }
     this.#ahead = null;

@@ -5,6 +5,8 @@
  * one consume call. The next read waits for all responses. This keeps the order without bookkeeping, applies
  * backpressure when the disk is slow, and limits a connection's memory to its buffers.
  *
+ * docs/internals/quotas.md defines rule L3.
+ *
  * @module
  */
 

@@ -33,7 +33,7 @@ export interface PutFastPathParts {
   readonly puts: PutParser;
 }
 
-/** The fast path of one session. It keeps its state in few objects, because with many connections each is a cache miss. */
+/** The fast path of one session. It uses few objects, because with many connections each object costs a cache miss. */
 export class PutFastPath implements BatchWaiter {
   /** Number of reads that the fast path has responded to. */
   completedReads = 0;

@@ -37,10 +37,14 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
   ) {
     assert.throws(() => parseTopicSettings(text), (error) => {
       assert.ok(error instanceof InvalidSettingError);
-      assert.ok(
-        error.message.includes(text.replace("rf=", "replication.factor=").replace("_", ".")),
-        error.message,
-      );
+      const token = text.replace("rf=", "replication.factor=").replace("_", ".");
+      const [name, value] = token.split("=");
+      const expected = [
+        `invalid value "${value}" for ${name}:`,
+        `invalid setting "${token}":`,
+        `unsupported setting ${token}:`,
+      ];
+      assert.ok(expected.some((start) => error.message.startsWith(start)), error.message);
       return true;
     });
   }

@@ -9,14 +9,17 @@ import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { isPinned, type SegmentInfo } from "../../metadata/mod.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
 
-/** Free space that rehydration must leave: the larger of `bytes` and this fraction of the used space. */
+/**
+ * Free space that rehydration (copying an offloaded segment back from the bucket) must leave: the larger of `bytes` and
+ * the fraction `share` of the used space.
+ */
 const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, share: 0.1 } as const;
 /** Fraction of the volume that even the most urgent copy leaves free for appends. */
 export const FREE_SHARE_FLOOR_MIN = 0.02;
 
 type CopySpaceParts = Pick<ReplicasParts, "measure" | "metadata" | "nodeId" | "store">;
 
-/** Whether a copy adds a replica of an uploaded segment, as opposed to moving one. */
+/** Whether a copy adds a replica of an uploaded segment, as opposed to moving an existing replica. */
 export function isRehydrating(
   { metadata }: CopySpaceParts,
   { info, partition: name }: { info: SegmentInfo | undefined; partition: string },
@@ -27,7 +30,7 @@ export function isRehydrating(
 }
 
 /** ⛔ Checks that rehydration leaves free space for appends. The bucket may hold far more data than the disks can. */
-export async function mustHaveSpaceToReturn(parts: CopySpaceParts, bytes: number): Promise<void> {
+export async function requireSpaceToRehydrate(parts: CopySpaceParts, bytes: number): Promise<void> {
   const { measure, nodeId, store } = parts;
   const free = (await measure?.())?.freeBytes ?? Infinity;
   const usedBytes = store.stats.fileBytes - store.unusedBytes;
@@ -40,10 +43,10 @@ export async function mustHaveSpaceToReturn(parts: CopySpaceParts, bytes: number
 }
 
 /**
- * Checks the free space for completing or repairing a replica. A remainder of one chunk is always allowed, because most
- * seals leave one on the slowest replica, and it is no larger than an append.
+ * Checks the free space for completing or repairing a replica. A copy of at most one chunk is always allowed, because
+ * the slowest replica lacks that much after most seals, and a chunk is no larger than an append.
  */
-export async function mustHaveSpaceToComplete(parts: CopySpaceParts, bytes: number): Promise<void> {
+export async function requireSpaceToComplete(parts: CopySpaceParts, bytes: number): Promise<void> {
   const volume = bytes > READ_BYTES_MAX ? await parts.measure?.() : null;
   if (!volume?.sizeBytes) return;
   const floorBytes = Math.ceil(FREE_SHARE_FLOOR_MIN * volume.sizeBytes);

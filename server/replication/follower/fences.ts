@@ -1,6 +1,6 @@
 /**
- * Persists the segments that a node has fenced, and those whose local replica is uncertain (see
- * docs/internals/failover.md).
+ * Persists the segments that a node has fenced, and those whose local replica is uncertain. A replica is *uncertain* if
+ * it may have lost acknowledged records, for example in a power loss (see docs/internals/failover.md).
  *
  * The records are stored in a dedicated log, `fences/N`. Appends to it are always synced, regardless of topic
  * durability, because a lost fence can lose acknowledged messages. If several such logs exist, all of them apply. A new
@@ -13,8 +13,8 @@
  * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
  *
  * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that
- * the log store writes after a possible power loss. ⛔ Only that first start can detect the power loss. Without the
- * marker, a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
+ * the log store writes after a possible power loss. ⛔ Only the first start after a power loss can detect it. Without
+ * the marker, a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
  *
  * @module
  */
@@ -204,8 +204,8 @@ export class Fences {
   }
 
   /**
-   * Drops the fences of closed segments once they are the majority. Each failover adds one fence per segment. `isEnded`
-   * has the same contract as in {@link renew}, which must not run concurrently.
+   * Drops the fences of closed segments once they make up more than half of all fences. Each failover adds one fence
+   * per segment. `isEnded` has the same contract as `isSealed` in {@link renew}, which must not run concurrently.
    */
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
     let ended = 0;
@@ -286,7 +286,10 @@ export interface SettleParts {
   metadata: Pick<Metadata, "refresh" | "state">;
   /** Whether the segment is permanently closed, so that no writer is ever accepted for it again. */
   isEnded: (target: SegmentTarget) => boolean;
-  /** Called if the disk is too full to write the fences. The node then lags on metadata, and should get no segments. */
+  /**
+   * Called if the disk is too full to write the fences. Such a node falls behind on metadata, so no new segments should
+   * be placed on it.
+   */
   onOutOfSpace: () => void;
   isStopped: () => boolean;
   clock: Clock;
@@ -310,7 +313,8 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
       // the node would accept the old writer again.
       await fences.renew(uncertain, isEnded);
       if (uncertain.length > 0) {
-        logger.log("warn", "acknowledged writes may have been lost; open replicas are uncertain", {
+        const message = "acknowledged writes may have been lost; not appending to open segments";
+        logger.log("warn", message, {
           segments: uncertain.length,
         });
       }
@@ -326,9 +330,9 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
 }
 
 /**
- * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, that is all of
- * them. After a power loss, it is those that acknowledge records before syncing. The log store detects other missing
- * records itself.
+ * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, all open segments
+ * are affected. After a power loss, only topics that acknowledge records before syncing them are affected. The log
+ * store detects other missing records itself.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,

@@ -4,7 +4,8 @@
  *
  * - `replica.ts` appends to one replica.
  * - `fences.ts` persists fences.
- * - `replica_copier.ts` copies missing records, within the limits of `copy_space.ts`. `chunk_streams.ts` is the source.
+ * - `replica_copier.ts` copies missing records, within the limits of `copy_space.ts`.
+ * - `chunk_streams.ts` serves those records on the source node.
  *
  * Uses `segment/`.
  *

@@ -93,7 +93,7 @@ export class Replica {
   #transactions: TransactionSummary | null = null;
   /** The pending sync of recovered records, which must complete before they are acknowledged. `null` if none. */
   #opening: Promise<void> | null = null;
-  /** ⛔ The log has records that it didn't append itself, and that may not be synced. */
+  /** ⛔ Whether the log has records that this object didn't append, and that may therefore not be synced. */
   #hasRecoveredRecords = false;
   readonly generation: number | undefined;
   readonly #store: LogStore;
@@ -159,7 +159,7 @@ export class Replica {
     this.#transactions = transactions;
   }
 
-  /** The transaction state that the leader sent with that count, or `null` if none has arrived. */
+  /** The transaction state that the leader sent with its committed count, or `null` if none has arrived. */
   get transactions(): TransactionSummary | null {
     return this.#transactions;
   }
@@ -227,7 +227,7 @@ export class Replica {
 
   /** Wraps a waiter so that it resolves only after the recovered records are synced. */
   #afterOpening(waiter: ExtentWaiter): ExtentWaiter {
-    // After a failure the next append retries: a full disk may have free space by then.
+    // If the sync fails, the next append retries it, because a full disk may have free space by then.
     const opening = this.#opening ??= this.settle().then(() =>
       void (this.#hasRecoveredRecords = false)
     )

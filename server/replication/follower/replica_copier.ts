@@ -28,11 +28,14 @@ import {
   replacementLogName,
   type SegmentTarget,
 } from "../segment/mod.ts";
-import { mustHaveSpaceToComplete } from "./copy_space.ts";
+import { requireSpaceToComplete } from "./copy_space.ts";
 import { type LocatedBatch, Replica } from "./replica.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
 
-/** Maximum concurrent slice copies per node, enforced by the Raft leader. It is low to protect client traffic. */
+/**
+ * Maximum number of concurrent {@link CopySlice} requests per node, enforced by the Raft leader. It is low to protect
+ * client traffic.
+ */
 export const SLOTS_PER_NODE = 2;
 /** Backoff before one chunk is retried on a full disk, in milliseconds. */
 const DISK_SPACE_RETRY_MS = 5000;
@@ -97,7 +100,7 @@ export class ReplicaCopier {
     await this.copyUpTo(replica, source);
   }
 
-  /** The first step of {@link complete}: truncates the replica and replaces it if corrupt. It may still be short. */
+  /** The first step of {@link complete}: truncates the replica, and replaces it if corrupt. It may stay incomplete. */
   async prepare(replica: Replica, source: CopySource): Promise<void> {
     await replica.truncate(source.end);
     const replace = () => this.#replaceIfCorrupt(replica, source);
@@ -110,10 +113,10 @@ export class ReplicaCopier {
       // A copy from a replacement needs no check: deleting the corrupt replica has just freed the space.
       if (source.isBackground && !source.replacement) {
         const sealedBytes = segmentWith(this.#parts.metadata(), replica)?.bytes ?? 0;
-        await mustHaveSpaceToComplete(this.#parts, sealedBytes - (replica.log?.payloadBytes ?? 0));
+        await requireSpaceToComplete(this.#parts, sealedBytes - (replica.log?.payloadBytes ?? 0));
       }
       const position = replica.extent.end, located = await this.#readChunk(replica, source);
-      mustBeginAt(located, { position, replica, from: source.from });
+      validateChunkStart(located, { position, replica, from: source.from });
       await this.#appendChunk(replica, located, source);
     };
     await replica.settle();
@@ -158,7 +161,7 @@ export class ReplicaCopier {
       }
       if (requests.length === 0) return;
       const located = await requests.shift()!;
-      mustBeginAt(located, { position, replica, from });
+      validateChunkStart(located, { position, replica, from });
       const { bytes: { length }, count } = located.batch;
       yield located;
       position += count;
@@ -171,9 +174,11 @@ export class ReplicaCopier {
 
   #endCopy(replica: Replica, position: number): void {
     const { partition, segment } = replica;
-    mustNotBeDeleted(this.#parts.metadata(), replica);
+    requireNotDeleted(this.#parts.metadata(), replica);
     if (replica.isDeleted) {
-      throw new UnavailableError(`the local replica of ${partition}/${segment} was deleted`);
+      throw new UnavailableError(
+        `the local replica of segment ${segment} of ${partition} was deleted`,
+      );
     }
     replica.emitSynced(position);
   }
@@ -185,13 +190,17 @@ export class ReplicaCopier {
   #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {
     const { partition, segment } = replica, { batch, position } = located;
     if (position > replica.extent.end) {
-      throw new UnavailableError(`an earlier append to ${partition}/${segment} was rolled back`);
+      throw new UnavailableError(
+        `an earlier append to segment ${segment} of ${partition} was rolled back`,
+      );
     }
     const metadata = this.#parts.metadata();
-    mustNotBeDeleted(metadata, replica);
+    requireNotDeleted(metadata, replica);
     const sealed = segmentWith(metadata, replica)?.length ?? null;
     if (sealed !== null && position + batch.count > sealed) {
-      throw new UnavailableError(`${partition}/${segment} is already sealed at ${sealed} records`);
+      throw new UnavailableError(
+        `segment ${segment} of ${partition} is already sealed at ${sealed} records`,
+      );
     }
     return replica.append(located, { copiedFrom: from });
   }
@@ -262,17 +271,22 @@ export class ReplicaCopier {
     });
     if (theirs === null || isSameDigest(theirs, own)) return;
     await replacement.discard();
-    throw new Error(`the new copy differs from the replica on node ${source.from}`);
+    const { partition, segment } = replacement;
+    throw new Error(
+      `the new copy of segment ${segment} of ${partition} differs from the replica on node ${source.from}`,
+    );
   }
 }
 
-function mustBeginAt(
+function validateChunkStart(
   located: LocatedBatch,
   { from, position, replica }: { position: number; replica: Replica; from: number },
 ): void {
   if (located.position === position && located.batch.count > 0) return;
   const { partition, segment } = replica;
-  throw new Error(`node ${from} has no records of ${partition}/${segment} at position ${position}`);
+  throw new Error(
+    `node ${from} has no records at position ${position} in segment ${segment} of ${partition}`,
+  );
 }
 
 /** Suppresses the unhandled rejection of a promise that may never be awaited. */
@@ -292,9 +306,9 @@ export function segmentWith(
 }
 
 /** Throws if the segment was deleted, so that a delayed request can't recreate it. */
-export function mustNotBeDeleted(metadata: MetadataState, target: SegmentTarget): void {
+export function requireNotDeleted(metadata: MetadataState, target: SegmentTarget): void {
   if (!metadata.isGone(target)) return;
-  throw new UnavailableError(`${target.partition}/${target.segment} was trimmed or deleted`);
+  throw new UnavailableError(`segment ${target.segment} of ${target.partition} was deleted`);
 }
 
 /**
@@ -340,7 +354,7 @@ export class CopyLimiter {
 
   #mayTry(): void {
     if (this.#clock.nowMs() < this.#nextTryMs!) {
-      throw new DiskFullError("The disk was full at the last attempt.");
+      throw new DiskFullError("The replica copy was postponed because the local disk is full.");
     }
     // Block the other chunks until this attempt has a result.
     this.#waitForDiskSpace();

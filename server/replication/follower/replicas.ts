@@ -1,6 +1,9 @@
 /**
- * The follower side of replication: which leader may append, fencing, uncertain replicas, and truncating or completing
- * replicas after a seal. See docs/internals/replication.md.
+ * The follower side of replication: which leader may append, fencing, and truncating or completing replicas after a
+ * seal (*aligning* them with the seal). See docs/internals/replication.md.
+ *
+ * A replica is *uncertain* if it may have lost acknowledged records or a fence, for example in a power loss. It accepts
+ * no further appends, and doesn't count toward the quorum of a recovery.
  *
  * @module
  */
@@ -38,14 +41,14 @@ import {
   targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
-import { isRehydrating, mustHaveSpaceToReturn } from "./copy_space.ts";
+import { isRehydrating, requireSpaceToRehydrate } from "./copy_space.ts";
 import { ChunkStreams } from "./chunk_streams.ts";
 import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
 import {
   type CopiedSlice,
   type CopySlice,
-  mustNotBeDeleted,
   ReplicaCopier,
+  requireNotDeleted,
   segmentWith,
 } from "./replica_copier.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
@@ -95,7 +98,7 @@ export interface FenceResponse {
    * doesn't count it toward the quorum.
    */
   isCertain: boolean;
-  /** The shared cursor in the last control record, if there is one. */
+  /** The offset of the `GET` cursor in the last control record, if there is one. */
   cursor: number | null;
   /** Bytes of control records that are not included in `bytes`. */
   extraBytes: number;
@@ -149,7 +152,7 @@ export class Replicas {
   #removedMs = -Infinity;
   /** Logs that are being deleted, by name. */
   readonly #deletions: Map<string, Promise<void>> = new Map();
-  /** ⛔ Until the node has determined its uncertain segments, it accepts no appends and no replica is certain. */
+  /** ⛔ False until the node has determined its uncertain segments. While false, all replicas count as uncertain. */
   #isReady = false;
   readonly #ready = Promise.withResolvers<void>();
   /** Shared by waiting probes. Resolves when the node is ready, or after {@link READY_WAIT_MS}. */
@@ -269,7 +272,7 @@ export class Replicas {
     return this.#live.get(name)?.committedMessageCount ?? 0;
   }
 
-  /** The transaction state that the leader sent with that count, or `null` if none has arrived. */
+  /** The transaction state that the leader sent with its committed count, or `null` if none has arrived. */
   transactionsOf(target: SegmentTarget): TransactionSummary | null {
     return this.#live.get(logNameOf(target))?.transactions ?? null;
   }
@@ -294,7 +297,7 @@ export class Replicas {
    * @throws {UnavailableError} before {@link start}.
    */
   async fence(target: SegmentTarget): Promise<FenceResponse> {
-    mustNotBeDeleted(this.#parts.metadata(), target);
+    requireNotDeleted(this.#parts.metadata(), target);
     const durable = this.#parts.fences.add(target);
     this.#parts.onFenced(target.partition, target.segment);
     await durable;
@@ -305,9 +308,11 @@ export class Replicas {
       const { durable } = await replica.settle();
       const { log } = replica;
       const control = await lastControlOf(log);
-      mustNotBeDeleted(this.#parts.metadata(), target);
+      requireNotDeleted(this.#parts.metadata(), target);
       if (!this.#isReady) {
-        throw new UnavailableError("replica recovery is in progress; retry");
+        throw new UnavailableError(
+          `cannot fence segment ${target.segment} of ${target.partition} while startup recovery is in progress: retry`,
+        );
       }
       // If the control record is unreadable locally, it may still be readable on another replica.
       const mayHaveAny = log !== undefined && log.endPosition > log.endOffset;
@@ -368,9 +373,9 @@ export class Replicas {
     const name = logNameOf(target), info = this.#infoOf(target);
     if (isRehydrating(this.#parts, { info, partition: target.partition })) {
       const copiedBytes = this.#parts.store.get(name)?.payloadBytes ?? 0;
-      await mustHaveSpaceToReturn(this.#parts, info!.bytes! - copiedBytes);
+      await requireSpaceToRehydrate(this.#parts, info!.bytes! - copiedBytes);
     }
-    mustNotBeDeleted(this.#parts.metadata(), target);
+    requireNotDeleted(this.#parts.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
     try {
       await this.#deletions.get(name)?.catch(() => {}); // don't copy into a log that is being deleted
@@ -395,7 +400,8 @@ export class Replicas {
     }
     const info = segmentOf(partition, segment);
     if (info) this.#inspect(partition, info);
-    // ⛔ A node that replays a fold may have a replica of the segment again. Only `collectGarbage` deletes such a log.
+    // ⛔ While a node replays old commands, it may see a segment as folded (see `metadata/folds.ts`) although it has
+    // since been assigned a replica again. Only `collectGarbage` deletes the logs of folded segments.
     else if (foldedRangeOf(partition, segment) === undefined) {
       this.#deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
     }
@@ -439,7 +445,7 @@ export class Replicas {
    */
   segmentsRemoved(partition: string | null): Promise<void> {
     this.#shrunk.add(partition);
-    return this.#removal ??= this.#removalTurn().then(() => {
+    return this.#removal ??= this.#awaitRemovalScan().then(() => {
       const [first = null, ...others] = this.#shrunk;
       this.#shrunk.clear();
       this.#removal = null;
@@ -449,7 +455,7 @@ export class Replicas {
   }
 
   /** Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for a full scan. */
-  async #removalTurn(): Promise<void> {
+  async #awaitRemovalScan(): Promise<void> {
     const { clock } = this.#parts;
     const delayMs = this.#removedMs + REMOVAL_EVERY_MS - clock.nowMs();
     if (delayMs > 0) await sleep(clock, delayMs);
@@ -643,10 +649,10 @@ export class Replicas {
             });}
         });
         if (replica.extent.end > info.length!) {
-          throw new Error("the segment writer appended during the truncation");
+          throw new Error("the segment writer appended to the replica while it was truncated");
         }
         if (others.length === 0 && replica.log === undefined && !replica.isDeleted) {
-          throw new Error("the only replica was on this node and is lost");
+          throw new Error("the segment's only replica is missing from this node's disk");
         }
         if (this.#live.get(name) === replica) this.#live.delete(name);
         return job.succeeded(subject);
@@ -661,9 +667,9 @@ export class Replicas {
   /**
    * ⛔ Whether the replica may accept and acknowledge records from node `from`.
    *
-   * @throws {UnavailableError} if that can't be decided yet. A "rejected" response would make the leader seal the
-   * segment, so that this node can follow the next one. That doesn't help a node that has stale metadata or isn't
-   * ready.
+   * @throws {UnavailableError} if that can't be decided yet, because the node has stale metadata or isn't ready. A
+   * "rejected" response would make the leader seal the segment and open the next one, which this node couldn't follow
+   * either.
    */
   #mayFollow(from: number, target: SegmentTarget): boolean {
     const name = logNameOf(target);

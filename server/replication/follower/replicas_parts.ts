@@ -55,7 +55,7 @@ export interface ReplicasParts {
   mustHaveSpaceForRewrite?: (partition: string) => Promise<void>;
   /** Measures the local volume. If absent, or if it returns `null`, free space is assumed to be sufficient. */
   measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
-  /** Memory for chunks in flight. Default: the `copies` memory share of the default budget. */
+  /** Memory for chunks in flight, in bytes. Default: the `copies` part of the default memory budget. */
   copyBytesMax?: number;
   /** Whether deletion of an obsolete log is deferred. If so, the provider must call `segmentsRemoved()` later. */
   isDeleteDeferred?: (name: string) => boolean;

@@ -233,7 +233,10 @@ Deno.test("Replicas.complete() fails if the partition is deleted during the last
     for (let turn = 0; turn < 5; turn++) await null;
     holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   };
-  await assert.rejects(holder.replicas.complete(target, { from: 3, end: 1 }), /trimmed or deleted/);
+  await assert.rejects(
+    holder.replicas.complete(target, { from: 3, end: 1 }),
+    /: segment .+ was deleted/,
+  );
   assert.equal((await holder.replicas.digest(target)).length, 1, "it was appended");
 });
 
@@ -408,9 +411,9 @@ Deno.test("Replicas.fence() fails for a deleted partition, and creates no replic
   await holder.append(0, "a", "b");
   const asked = holder.replicas.fence(target);
   holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
-  await assert.rejects(asked, /trimmed or deleted/);
+  await assert.rejects(asked, /: segment .+ was deleted/);
   await holder.replicas.segmentsRemoved("t");
-  await assert.rejects(holder.replicas.fence(target), /trimmed or deleted/);
+  await assert.rejects(holder.replicas.fence(target), /: segment .+ was deleted/);
   assert.equal(holder.store.get(segmentLogName("t", 1)), undefined);
 });
 
@@ -454,6 +457,6 @@ Deno.test("Replicas.partitionChanged() deletes the replica of a segment that was
   assert.equal(await inFlight, "failed");
   assert.equal(await holder.append(0, "a"), "rejected");
   assert.equal(await replicas.probe(LEADER, target), "rejected");
-  await assert.rejects(replicas.fence(target), /trimmed or deleted/);
+  await assert.rejects(replicas.fence(target), /: segment .+ was deleted/);
   assert.equal(store.get(segmentLogName("t", 1)), undefined, "nothing brings it back");
 });

@@ -8,8 +8,8 @@ import type { Clock } from "../../../world/mod.ts";
 import { bisect, COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
- * How long an unregistered copy is retained, in milliseconds. By then the repair has either verified and registered it,
- * or failed. If it were deleted earlier, metadata could list a replica that doesn't exist.
+ * How long an unregistered copy is retained, in milliseconds. Within this time, the repair either verifies and
+ * registers the copy, or fails. If the copy were deleted earlier, metadata could list a replica that doesn't exist.
  */
 const RETENTION_MS = COMPLETE_TIMEOUT_MS + 2 * REQUEST_TIMEOUT_MS;
 

@@ -22,9 +22,18 @@ export class AppendMeter {
   readonly #history: { atMs: number; entries: number; bytes: number; p99Ms: number }[] = [];
   readonly metrics: Metrics = [
     defineMetrics({
-      walrus_produced_records_total: counter("Records committed as leader.", () => this.#entries),
-      walrus_produced_bytes_total: counter("Bytes committed as leader.", () => this.#bytes),
-      walrus_produced_batches_total: counter("Batches committed as leader.", () => this.#batches),
+      walrus_produced_records_total: counter(
+        "Records committed to the partitions that this node leads.",
+        () => this.#entries,
+      ),
+      walrus_produced_bytes_total: counter(
+        "Bytes committed to the partitions that this node leads.",
+        () => this.#bytes,
+      ),
+      walrus_produced_batches_total: counter(
+        "Batches committed to the partitions that this node leads.",
+        () => this.#batches,
+      ),
     }),
     defineLatency("walrus_produce_latency_seconds", {
       help: "Time from accepting a batch until it is committed, over the last 1,024 batches.",

@@ -6,6 +6,9 @@
  * (`read_producers.ts`). A leader therefore has no state that its successor can't recover, and it can evict an idle
  * table (`producer_budget.ts`).
  *
+ * A producer's *tag* identifies the user who owns it, so that producers can be evicted per user. Only snapshots store
+ * the tags.
+ *
  * @module
  */
 
@@ -28,7 +31,7 @@ import {
   decodeBatchHeader,
   encodeMarker,
   isSequencedBatch,
-  stampBatch,
+  setLogAppendTime,
 } from "../../records/mod.ts";
 import {
   type AbortedRange,
@@ -75,7 +78,10 @@ export interface BatchAppenderParts {
   budget: Pick<ProducerBudget, "updateSize" | "markUsed" | "remove">;
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
-  /** Called if an evicted table is unreadable locally. It must seal the segment: the next one can use any replica. */
+  /**
+   * Called if an evicted table can't be reloaded from the local log. The callback must seal the segment, because the
+   * next segment can load the table from any replica.
+   */
   onUnreadable: () => void;
   /** Whether the topic currently uses `LogAppendTime`. Default: false. */
   hasAppendTime?: () => boolean;
@@ -189,7 +195,7 @@ export class BatchAppender {
    * Appends transactional batches of one producer and epoch. If they begin a transaction, it is verified with the
    * coordinator first. ⛔ If that fails, all batches are rejected: an unknown producer may start at any sequence number.
    *
-   * @throws the errors of {@link append}, `join` and `ProducerTable.mustBeAbleToBegin`.
+   * @throws the errors of {@link append}, `join` and `ProducerTable.validateBegin`.
    */
   async appendInTransaction(
     records: RecordBatch,
@@ -207,7 +213,7 @@ export class BatchAppender {
         }
         if (transaction !== null) {
           const begins = { producerId, producerEpoch, transaction };
-          table.mustBeAbleToBegin(begins);
+          table.validateBegin(begins);
           return await this.#appendNow(records, true, begins);
         }
       }
@@ -235,7 +241,8 @@ export class BatchAppender {
     const hasEnded = known !== null &&
       (known.number > end.transaction || (known.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
-    // A seal lost the end of an earlier transaction. Its outcome may differ, so it stays open for an administrator.
+    // A seal with data loss dropped the end of an earlier transaction. That transaction may have had a different
+    // outcome, so it stays open until an administrator resolves it.
     const isHanging = known !== null && openFrom !== null && known.number < end.transaction &&
       known.epoch < end.producerEpoch;
     const rejection = isHanging || this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
@@ -290,9 +297,9 @@ export class BatchAppender {
 
   /** Describes all producers of the partition. */
   async describe(): Promise<ProducerDescription[]> {
-    for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
+    for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
     const producers = this.#table!.describe(this.#parts.clock.nowMs());
-    // A reload may make a snapshot due. Without an append to trigger it, every call would replay the same batches.
+    // A reload may make a snapshot due. Write it now, or on an idle partition every call would replay the same batches.
     this.maintain();
     return producers;
   }
@@ -303,7 +310,7 @@ export class BatchAppender {
   }
 
   #mustWait(isSequenced: boolean): Promise<void> | null {
-    return this.#parts.writer.mustWait() ?? (isSequenced ? this.#mustLoad() : null);
+    return this.#parts.writer.mustWait() ?? (isSequenced ? this.#loadIfNeeded() : null);
   }
 
   #appendNow(
@@ -366,7 +373,7 @@ export class BatchAppender {
     const { writer } = this.#parts;
     if (writer.control.tableAt === null || !this.#isTableDue) return;
     try {
-      for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
+      for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
       writer.mustAccept();
       await this.#writeTable();
     } catch {
@@ -380,7 +387,7 @@ export class BatchAppender {
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
     const { clock, writer } = this.#parts;
-    for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
+    for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
     this.#table!.expire(clock.nowMs());
     const isUrgent = writer.control.transactions.firstUnstableOffset !== null;
     if ((this.#table!.size > 0 || isUrgent || evenIfEmpty) && writer.control.tableAt === null) {
@@ -399,8 +406,9 @@ export class BatchAppender {
   }
 
   /**
-   * Called by the budget. ⛔ Retains the table while appends are in flight: the next batch would wait for a disk that
-   * may be stalled. Also retains it during a transaction: reports and alerts detect hanging ones only in loaded tables.
+   * Called by the budget to evict the table. ⛔ The table is retained while appends are in flight, because reloading it
+   * would wait for a disk that may be stalled. It is also retained while a transaction is open, because reports and
+   * alerts detect hanging transactions only in loaded tables.
    */
   maybeDropTable(): boolean {
     const { control, isQuiescent } = this.#parts.writer;
@@ -415,14 +423,14 @@ export class BatchAppender {
   }
 
   /**
-   * ⛔ Only a snapshot contains the tags. A reload without one would count all users' new producers in one fair share,
-   * where one user's producers can evict another's.
+   * ⛔ Schedules a snapshot, because only a snapshot contains the tags. After a reload without them, all new producers
+   * would count as belonging to a single user, so one user's producers could evict those of another.
    */
   #maybeSaveTags(): void {
     const { clock } = this.#parts;
     if (clock.nowMs() - (this.#writtenMs ?? -Infinity) < TAGS_SAVE_MS_MIN) return;
     this.#writtenAtBytes = -Infinity;
-    // Defer the write: it reports to the budget, which is the current caller.
+    // Defer the write, because it calls the budget, and the budget is the current caller.
     clock.soon(() => void this.maintain());
   }
 
@@ -451,7 +459,7 @@ export class BatchAppender {
   }
 
   /** Returns a promise if the table must be loaded first. The table may be stale again when the promise resolves. */
-  #mustLoad(): Promise<void> | null {
+  #loadIfNeeded(): Promise<void> | null {
     const { writer } = this.#parts;
     const rollbacks = writer.recordRollback();
     // ⛔ The log has rolled back batches that the table includes. Their retries would be treated as duplicates.
@@ -517,7 +525,7 @@ export class BatchAppender {
     while (reader.next()) {
       const offset = baseOffset + writer.log.endOffset + count;
       if (appendMs >= 0) {
-        stampBatch(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
+        setLogAppendTime(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
         reader.largestTimestampMs = appendMs;
       }
       const result = this.#decideOne(reader, { offset, nowMs });

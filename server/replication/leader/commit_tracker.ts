@@ -44,10 +44,10 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
   /** The transaction state in `#committedControl`. */
   committedTransactions: TransactionSummary;
   /** The end of the records that are both committed and written to the local log. */
-  donePosition: number;
-  doneOffset: number;
+  readablePosition: number;
+  readableOffset: number;
   #writtenPosition: number;
-  /** Head of the list: the first append beyond `donePosition`. */
+  /** Head of the list: the first append that is not yet both committed and written locally. */
   waiting: Append | null = null;
   #uncommitted: Append | null = null;
   /** Tail of the list. */
@@ -61,8 +61,8 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
   constructor(replicas: readonly number[], start: SegmentPoint) {
     this.#replicas = replicas;
     this.#durable = replicas.length === 1 ? null : replicas.map(() => start.position);
-    this.committedPosition = this.donePosition = this.#writtenPosition = start.position;
-    this.committedOffset = this.doneOffset = start.offset;
+    this.committedPosition = this.readablePosition = this.#writtenPosition = start.position;
+    this.committedOffset = this.readableOffset = start.offset;
     this.#committedBytes = start.bytes;
     this.#committedControl = start.control;
     this.committedTransactions = start.control.transactions;
@@ -88,7 +88,7 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
   /** Adds an append that the local log has accepted. */
   appended(append: Append): void {
     const { last } = this;
-    assert(append.position > (last?.position ?? this.donePosition), "appends are in order");
+    assert(append.position > (last?.position ?? this.readablePosition), "appends are in order");
     if (last === null) this.waiting = append;
     else last.next = append;
     this.last = append;
@@ -137,13 +137,13 @@ export class CommitTracker<Append extends AppendEnd<Append>> {
   }
 
   /** Removes and returns the next append that is committed and written locally, or `null` if there is none. */
-  takeDone(): Append | null {
+  takeCompleted(): Append | null {
     const done = this.waiting;
     if (done === null || done.position > Math.min(this.committedPosition, this.#writtenPosition)) {
       return null;
     }
-    this.donePosition = done.position;
-    this.doneOffset = done.offset;
+    this.readablePosition = done.position;
+    this.readableOffset = done.offset;
     this.waiting = done.next;
     if (done.next === null) this.last = null;
     // Otherwise a dead old-generation object would keep all later appends alive until a full collection.

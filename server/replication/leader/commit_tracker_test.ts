@@ -58,12 +58,12 @@ Deno.test("CommitTracker matches a count over all replicas, and returns each com
       while (durable.filter((length) => length > expected).length >= majorityOf(size)) expected++;
       assert.equal(tracker.committed.position, expected);
       while (done < Math.min(expected, durable[0]!)) {
-        assert.equal(tracker.takeDone(), appends[done++]);
+        assert.equal(tracker.takeCompleted(), appends[done++]);
         // A removed append references no other append.
         if (done > 1) assert.equal(appends[done - 2]!.next, null);
       }
-      assert.equal(tracker.takeDone(), null);
-      assert.equal(tracker.donePosition, done);
+      assert.equal(tracker.takeCompleted(), null);
+      assert.equal(tracker.readablePosition, done);
     }
   }));
 });

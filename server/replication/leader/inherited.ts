@@ -1,5 +1,6 @@
 /**
- * Loads the state that a segment inherits from an earlier sealed segment: the producer table, queues or delay lists.
+ * Loads the state that a segment inherits from an earlier sealed segment: the producer table, the queue state, or a
+ * delay list (a queue's index of delayed messages).
  *
  * @module
  */
@@ -14,7 +15,7 @@ import {
 } from "../../metadata/mod.ts";
 import {
   BoundedLog,
-  mustBeStored,
+  openStoredLog,
   type SealedEnd,
   segmentLogName,
   type SegmentTarget,
@@ -33,7 +34,7 @@ export type InheritedParts = Pick<
 /** Describes where one kind of state is, and how to read it. */
 export interface Inheritance<T> {
   /** Names the state in errors and log lines. */
-  readonly what: "producer state" | "queue state" | "delay list";
+  readonly what: "producer state" | "queue state" | "delayed-message index";
   readonly segmentIn: (partition: PartitionInfo) => number | null;
   /** Reads the state from the local replica or from the bucket. */
   readonly readLocalLog: (log: BoundedLog, sealed: SealedEnd) => Promise<T>;
@@ -90,7 +91,7 @@ async function readFromAnyReplica<T>(
   }
   if (sealed.stored !== null && (isLost || isOffloaded(sealed))) {
     try {
-      return await readLocalLog(new BoundedLog(mustBeStored(storedLogs, target), end.length), end);
+      return await readLocalLog(new BoundedLog(openStoredLog(storedLogs, target), end.length), end);
     } catch {
       // The reader has logged the error. If all replicas are lost, appends don't wait for the bucket.
     }

@@ -1,9 +1,10 @@
 /**
  * The leadership check that a leader runs before it reports a high watermark (docs/internals/partitions.md).
  *
- * Other nodes may have just sealed its segment and acknowledged messages in the next one. No clock can rule that out.
- * ⛔ A leader therefore reports the high watermark only after a Raft read index that started after the client's request
- * arrived. Its metadata then includes every earlier seal, and it checks again that it is still the leader.
+ * Other nodes may have just sealed the leader's segment and acknowledged messages in the next segment. No clock can
+ * rule that out. ⛔ A leader therefore reports the high watermark only after a Raft read index that started after the
+ * client's request arrived. After the read index, local metadata includes every earlier seal, and the node checks again
+ * that it is still the leader.
  *
  * @module
  */
@@ -68,7 +69,7 @@ export class LeadershipChecks {
       return this.#next;
     }
     if (isAlone()) return CONFIRMED;
-    // The previous check may be lost or slow, so this one is sent at its first poll at the latest.
+    // The previous check may be lost or slow, so send this check no later than its first poll.
     const check: PendingLeadershipCheck = new PendingLeadershipCheck(
       clock,
       () => this.#send(check),

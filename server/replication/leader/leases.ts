@@ -74,7 +74,8 @@ export class Leases {
   }
 
   /**
-   * Logs a loss only if it lasts until the next check: after a voter is added, the new quorum responds with a delay.
+   * Logs changes of quorum contact. A loss is logged only if it lasts until the next check, because contact is briefly
+   * lost whenever a voter is added.
    */
   #logChange(wasValid: boolean): void {
     const { logger } = this.#parts;

@@ -1,5 +1,6 @@
 /**
- * An open segment on its leader: the writer, the streams to the followers, the shared cursor, and the rollover.
+ * An open segment on its leader: the writer, the streams to the followers, the shared cursor that `GET` requests
+ * advance, and the rollover to the next segment.
  *
  * @module
  */
@@ -40,9 +41,9 @@ import { SharedCursor } from "./shared_cursor.ts";
 const SEAL_RETRY_MS = 50;
 
 /**
- * An earlier wall-clock time predates this program. It means that the clock is unset, for example by a dead battery.
+ * A wall-clock time before this date means that the clock was never set, for example because its battery is dead.
  */
-const NEVER_SET_BEFORE_MS = Date.UTC(2025, 0, 1);
+const VALID_WALL_MS_MIN = Date.UTC(2025, 0, 1);
 
 /** Owns the components of one open segment that metadata assigns to this node epoch. Created by `Segments`. */
 export class OpenSegment {
@@ -239,7 +240,7 @@ export class OpenSegment {
     this.#batches?.check();
     if (this.writer.isAbandoned && !this.#hasSealStarted()) {
       requestRecovery(this.#context, this.#target);
-    } // A replica that became uncertain rejects this segment, but can follow the next one.
+    } // A follower that may have lost records rejects the rest of this segment, but can follow the next segment.
     else if (this.writer.isFull || this.#streams.isRejected) this.seal();
     else this.loadFirstUnstableOffset();
   }
@@ -300,7 +301,8 @@ export class OpenSegment {
   #sealedEnd(): SegmentEnd | null {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     const sealed = partition && segmentOf(partition, this.number);
-    // ⛔ A compacted segment's length excludes control records. A retained cursor move would appear to be truncated.
+    // ⛔ A compacted segment's length excludes control records, so a committed cursor move would appear to lie beyond
+    // the sealed end.
     if (sealed !== undefined && sealed.generation > 0) return null;
     const { count = null, length = null } = sealed ?? {};
     if (count !== null && length !== null) return { offset: count, position: length };
@@ -422,7 +424,7 @@ export function earliestWallMs(clock: SegmentClock): number {
 /** The timestamp for a seal, in milliseconds since the Unix epoch. 0 if the clock is unset. */
 export function wallStamp(clock: Clock): number {
   const wallMs = Math.round(clock.wallMs());
-  return wallMs < NEVER_SET_BEFORE_MS ? 0 : wallMs;
+  return wallMs < VALID_WALL_MS_MIN ? 0 : wallMs;
 }
 
 interface OpenedReplica {

@@ -47,7 +47,7 @@ export class ProducerBudget {
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_producer_state_evictions_total: counter(
-        "Idle partitions whose producer state was evicted from memory. It is reloaded on demand.",
+        "Times that an idle partition's producer state was evicted from memory. It is reloaded on demand.",
         () => this.#droppedTables,
       ),
     }),

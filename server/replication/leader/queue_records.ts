@@ -1,6 +1,7 @@
 /**
  * Leader-side access to a partition's queue state records. The last snapshot and the changes after it form the complete
- * state. `server/features/queues/` defines their content.
+ * state. A *delay list* is an index of delayed messages, stored as several records (parts) before a state record.
+ * `server/features/queues/` defines the content of all these records.
  *
  * @module
  */
@@ -79,7 +80,7 @@ export class QueueRecords {
   ): Promise<Uint8Array | null> {
     const { link } = this.#context;
     return readInherited(this.#context, this.#target, {
-      what: position === null ? "queue state" : "delay list",
+      what: position === null ? "queue state" : "delayed-message index",
       segmentIn,
       readLocalLog: (log) => readQueues(log, position),
       readRemote: (node, target, { length }) => link.queues(node, target, { length, position }),

@@ -1,7 +1,7 @@
 /**
  * Streams an open segment from its leader to a follower, in order, with several requests in flight. An in-sync follower
- * receives an append immediately. A slightly lagging follower is served from memory, and one that is catching up from
- * the log.
+ * receives an append immediately. A slightly lagging follower is served from memory, and a follower that is further
+ * behind is served from the log.
  *
  * @module
  */
@@ -33,7 +33,7 @@ const MESSAGE_BYTES = 1024 * 1024;
 /** Maximum number of requests in flight to one follower. */
 const WINDOW_MESSAGES = 8;
 /** With this many requests in flight, the appends of an event loop turn are batched into one request. */
-const MESSAGES_AT_ONCE = 2;
+const UNBATCHED_MAX = 2;
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /**
@@ -255,7 +255,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
    * from the log. ⛔ Also `null` while it waits for the window, or thousands of segments would buffer for one slow node.
    */
   get next(): number | null {
-    return this.#isStreaming && !this.#window.isAwaitedBy(this) ? this.#next : null;
+    return this.#isStreaming && !this.#window.isQueued(this) ? this.#next : null;
   }
 
   /**
@@ -264,7 +264,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
    */
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;
-    const isNext = position === this.#next && !this.#isNew && this.#messages < MESSAGES_AT_ONCE;
+    const isNext = position === this.#next && !this.#isNew && this.#messages < UNBATCHED_MAX;
     if (!isNext || this.#isWindowFull || !this.#window.hasCapacityFor(this)) return false;
     this.#send(batch);
     return true;
@@ -327,8 +327,8 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     if (this.#isStopped) return;
     const connected = this.#link.connected(this.#node);
     if (connected === null) this.#probe();
-    // Each of thousands of open segments has a feed to the node that is down. Retrying in each feed would saturate a
-    // CPU core.
+    // If the node is down, thousands of feeds are waiting for it. They share one wait, because retrying in each feed
+    // would saturate a CPU core.
     else this.#window.awaitConnection(connected, this);
   }
 
@@ -363,7 +363,9 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   #begin({ end, durable }: ReplicaExtent): void {
     const log = this.#log;
     if (end > log.endPosition) {
-      throw new Error(`the follower has ${end} records, but the leader has ${log.endPosition}`);
+      throw new Error(
+        `node ${this.#node} has ${end} records in ${log.name}, but the leader has only ${log.endPosition}`,
+      );
     }
     this.#isStuck = durable === this.#reached;
     if (!this.#isStuck) this.#failures = 0;

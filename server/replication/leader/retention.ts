@@ -31,8 +31,9 @@ import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
  */
 const DELETED_BYTES_MIN = 16 * 1024 * 1024;
 /**
- * A smaller segment is sealed after this many consecutive checks (one minute by default) with all its messages below
- * the log start offset. Otherwise an idle partition would retain deleted messages indefinitely.
+ * A segment below {@link DELETED_BYTES_MIN} is sealed once all its messages have been below the log start offset for
+ * this many consecutive checks (one minute by default). Otherwise an idle partition would retain deleted messages
+ * indefinitely.
  */
 export const DELETED_CHECKS_MIN = 6;
 
@@ -53,7 +54,10 @@ export interface OpenPart {
   openEntries: number;
 }
 
-/** Whether metadata has reached `METADATA_SOFT_LIMIT_BYTES`. If so, age seals a segment only to allow a deletion. */
+/**
+ * Whether metadata has reached `METADATA_SOFT_LIMIT_BYTES`. If so, a segment is sealed because of its age only if that
+ * allows data to be deleted.
+ */
 export interface MetadataPressure {
   isMetadataLarge?: boolean;
 }
@@ -111,7 +115,7 @@ export function firstRetainedLocally(partition: PartitionInfo, view: RetentionVi
     firstRetained(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
     firstRetained(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
   );
-  // A burst can fill a segment far beyond the limit. On an idle partition, no newer data would displace it.
+  // A burst can fill a segment far beyond the limit. Offload it now, because no newer data may arrive to displace it.
   const oversizeBytes = 2 * Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
   const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
@@ -212,7 +216,7 @@ export function isSealedBySize(
   return openBytes >= DELETED_BYTES_MIN && isBelowLogStart(partition, { openEntries });
 }
 
-/** Whether to seal an open segment so that its obsolete queue state can be removed. Only sealed ones are rewritten. */
+/** Whether to seal an open segment so that a rewrite can remove its obsolete queue state. */
 export function isSealedForState({ bytes, control }: { bytes: number; control: Control }): boolean {
   const { extraBytes, queuesAt } = control;
   return extraBytes >= OPEN_STATE_BYTES_MAX &&

@@ -54,7 +54,7 @@ export interface Placement {
   replicas: number[];
 }
 
-/** A clock with an optional `earliestWallMs`: the cluster time that ages are measured with (`cluster_clock.ts`). */
+/** A clock with an optional `earliestWallMs`, a lower bound of the time for computing ages (`cluster_clock.ts`). */
 export type SegmentClock = Clock & { earliestWallMs?: () => number };
 
 /** The leader's RPC client for the replicas on other nodes. */

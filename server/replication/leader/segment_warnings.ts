@@ -10,8 +10,8 @@ import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 export const TEXTS = {
   notSealed: {
     level: "warn",
-    one: "failed to commit a seal; retrying",
-    many: "failed to commit seals; retrying",
+    one: "failed to seal a segment; retrying",
+    many: "failed to seal segments; retrying",
   },
   abandoned: {
     level: "warn",

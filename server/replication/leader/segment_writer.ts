@@ -5,7 +5,7 @@
  * @module
  */
 
-import { mustBeWritable } from "../../metadata/mod.ts";
+import { requireWritable } from "../../metadata/mod.ts";
 import {
   type AppendWaiter,
   batchOf,
@@ -130,7 +130,10 @@ export class SegmentWriter {
   #isSealedEarly = false;
   /** Set on abandonment: when appends last made progress, or else the time of abandonment. */
   #waitingSinceMs = 0;
-  /** Wakes the appends that wait for a backlogged log store. Entries remain until it drains, even after abandonment. */
+  /**
+   * Callbacks that wake the appends waiting for a backlogged log store. They stay in the set until the backlog drains,
+   * even if the segment is abandoned.
+   */
   #storeWaits: Set<() => void> | null = null;
   readonly #stalls = new StallDetector();
 
@@ -157,10 +160,10 @@ export class SegmentWriter {
 
   /** Names the segment in errors. */
   get #name(): string {
-    return `${this.#partition}/${this.number}`;
+    return `segment ${this.number} of ${this.#partition}`;
   }
 
-  get #isAlone(): boolean {
+  get #isSoleReplica(): boolean {
     return this.#streams === null;
   }
 
@@ -173,7 +176,7 @@ export class SegmentWriter {
   }
 
   /**
-   * This getter and the next read single fields of {@link committed}, without an allocation per replication request.
+   * Like `committed.offset`, without an allocation per replication request. The same applies to the next getter.
    */
   get committedOffset(): number {
     return this.#tracker.committedOffset;
@@ -187,12 +190,12 @@ export class SegmentWriter {
    * followers may form a quorum before the local write completes.
    */
   get readableOffset(): number {
-    return this.#tracker.doneOffset;
+    return this.#tracker.readableOffset;
   }
 
   /** Whether all accepted appends are committed and written to the local log. */
   get isQuiescent(): boolean {
-    return this.#tracker.donePosition === this.log.endPosition;
+    return this.#tracker.readablePosition === this.log.endPosition;
   }
 
   /**
@@ -208,7 +211,7 @@ export class SegmentWriter {
     return this.#abandoned !== null;
   }
 
-  /** Whether the segment is abandoned, and local disk operations from before that are still pending. */
+  /** Whether the segment is abandoned, and local disk operations that started earlier are still pending. */
   get isDiskLagging(): boolean {
     return this.#abandoned !== null && (this.#inFlight > 0 || !!this.#storeWaits?.size);
   }
@@ -308,16 +311,19 @@ export class SegmentWriter {
   }
 
   /**
-   * Rejects a batch if no write quorum has space for it. The batch would block later cursor moves until a recovery
-   * copies it into the reserved space of full disks. Also rejects it if the partition has run out of segment numbers.
+   * Rejects a batch if no write quorum has disk space for it. Such a batch could not commit, and would block all later
+   * `GET` cursor moves until a recovery copied it into the reserved space of the full disks. Also rejects the batch if
+   * the partition has run out of segment numbers.
    */
   mustHaveCapacityFor(lengthBytes: number): void {
-    mustBeWritable(this.#partition, this.number);
-    if (this.#isAlone || this.#context.diskSpace.mayFit(lengthBytes) || !this.isClusterDiskFull) {
+    requireWritable(this.#partition, this.number);
+    if (
+      this.#isSoleReplica || this.#context.diskSpace.mayFit(lengthBytes) || !this.isClusterDiskFull
+    ) {
       return;
     }
     throw new DiskFullError(
-      "Too few nodes have free disk space. Nothing was appended; free disk space and retry.",
+      `Too few nodes have free disk space for ${this.#partition}. Nothing was appended; free disk space and retry.`,
     );
   }
 
@@ -335,7 +341,7 @@ export class SegmentWriter {
       wake();
     });
     if (await withLimit(clock, DISK_STALL_MS, over)) return;
-    if (this.#isAlone) throw new NotLeaderError(STALLED_DISK);
+    if (this.#isSoleReplica) throw new NotLeaderError(STALLED_DISK);
     this.abandon(STALLED_DISK);
   }
 
@@ -418,7 +424,7 @@ export class SegmentWriter {
   recordRollback(): number {
     const { endPosition } = this.log;
     if (endPosition !== this.#endPosition) {
-      if (!this.#isAlone) {
+      if (!this.#isSoleReplica) {
         this.abandon("a local disk write failed");
         this.mustAccept();
       }
@@ -509,7 +515,7 @@ export class SegmentWriter {
     this.#abandoned = `the leader abandoned ${this.#name} (${reason}): the outcome is unknown`;
     this.#tracker.finish();
     let discarded: Error | undefined, unknown: Error | undefined;
-    // Complete the appends now. They wait for the local disk even after a quorum of followers, and it may be stalled.
+    // Complete the appends now. Otherwise even the committed ones would wait for the local disk, which may be stalled.
     for (let next = this.#tracker.waiting; next !== null; next = next.next) {
       if (end !== null && next.isBeyond(end)) {
         next.fail(
@@ -530,8 +536,8 @@ export class SegmentWriter {
     const stall = this.#stalls.check({
       endPosition: this.log.endPosition,
       committedPosition: this.#tracker.committedPosition,
-      donePosition: this.#tracker.donePosition,
-      isAlone: this.#isAlone,
+      readablePosition: this.#tracker.readablePosition,
+      isSoleReplica: this.#isSoleReplica,
       isSealedEarly: this.#isSealedEarly,
       hasLease: this.hasLease,
     }, nowMs);
@@ -569,24 +575,24 @@ export class SegmentWriter {
   /** @param nowMs The current time, or `null` if the caller hasn't read the clock. */
   #acknowledge(replica: number, position: number, nowMs: number | null): void {
     const tracker = this.#tracker;
-    const { committedPosition: before, committedTransactions, doneOffset: readable } = tracker;
+    const { committedPosition: before, committedTransactions, readableOffset: readable } = tracker;
     tracker.acknowledge(replica, position);
     const length = tracker.committedPosition;
     if (length === before && replica !== this.#context.nodeId) return;
     if (length !== before) this.#emit?.({ kind: "commit", length });
-    for (let done = tracker.takeDone(); done !== null; done = tracker.takeDone()) {
+    for (let done = tracker.takeCompleted(); done !== null; done = tracker.takeCompleted()) {
       this.#succeed(done, nowMs ??= this.#context.coarseClock.nowMs());
     }
-    const { committedOffset, committedTransactions: transactions, doneOffset } = tracker;
-    if (doneOffset === readable && transactions === committedTransactions) return;
+    const { committedOffset, committedTransactions: transactions, readableOffset } = tracker;
+    if (readableOffset === readable && transactions === committedTransactions) return;
     const lastStableOffset = transactions.firstUnstableOffset ?? this.baseOffset + committedOffset;
-    this.#context.onReadable(this.#partition, this.baseOffset + doneOffset, lastStableOffset);
+    this.#context.onReadable(this.#partition, this.baseOffset + readableOffset, lastStableOffset);
   }
 
   /** @param control The new control state, if the batch starts with a control record. */
   #append(batch: RecordBatch, caller: AppendWaiter, acceptedMs: number, control?: Control): void {
     try {
-      mustFitIntoMessage(batch);
+      validateAppendSize(batch);
       this.recordRollback();
     } catch (error) {
       return caller.reject(error);
@@ -640,7 +646,7 @@ export class SegmentWriter {
     this.#inFlight--;
     this.#emit?.({ kind: "takeBack", length: this.log.endPosition });
     if (error instanceof DiskFullError) this.#context.diskSpace.rejectedLocally(append.lengthBytes);
-    if (this.#isAlone) {
+    if (this.#isSoleReplica) {
       this.recordRollback();
       append.fail(asOutcome(error));
     } else {
@@ -670,10 +676,10 @@ export class SegmentWriter {
     const { coarseClock, diskSpace } = this.#context;
     const nowMs = coarseClock.nowMs();
     this.#fullSinceMs ??= nowMs;
-    const isOnly = this.#isAlone;
-    if (!isOnly && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
+    const isSoleReplica = this.#isSoleReplica;
+    if (!isSoleReplica && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
     diskSpace.rejectedLocally(lengthBytes);
-    if (!isOnly && !this.isClusterDiskFull) this.abandon("the local disk is full");
+    if (!isSoleReplica && !this.isClusterDiskFull) this.abandon("the local disk is full");
   }
 
   #closeNow(): void {
@@ -699,7 +705,7 @@ export class SegmentWriter {
 }
 
 /** ⛔ A larger append could never be replicated, so the segment could neither advance nor be sealed. */
-function mustFitIntoMessage({ bytes: { length } }: RecordBatch): void {
+function validateAppendSize({ bytes: { length } }: RecordBatch): void {
   if (length <= APPEND_BYTES_MAX) return;
   throw new TooLargeError(`append of ${length} bytes exceeds the limit of ${APPEND_BYTES_MAX}`);
 }

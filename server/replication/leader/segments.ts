@@ -62,8 +62,8 @@ import { StreamWindow } from "./stream_window.ts";
 const MAINTENANCE_MS = 250;
 
 /**
- * Maximum number of segments that propagate their high watermark per interval. A follower without it queries the
- * leader. With thousands of active partitions, unlimited updates would cost as much as the records.
+ * Maximum number of segments that propagate their high watermark per interval. A follower that lacks the high watermark
+ * queries the leader instead. With thousands of active partitions, unlimited updates would cost as much as the records.
  */
 const PROPAGATED_MAX = 64;
 /** Maximum number of busy segments that are maintained per interval. Above that, they are served round-robin. */
@@ -132,7 +132,7 @@ export class Segments {
       labels: ["follower"],
     }, {
       walrus_replication_lag_records: gauge(
-        "Maximum lag of a follower over the partitions that this node leads.",
+        "Records by which a follower lags behind this node, in the partition with the highest lag.",
         ({ lag }) => lag,
       ),
     }),
@@ -167,7 +167,7 @@ export class Segments {
     this.#retentionJob = parts.jobs.register({
       name: "retention",
       impact: "expired messages are not deleted",
-      advice: "Watch the free space. See docs/operating/retention.md",
+      advice: "Monitor the free disk space. See docs/operating/retention.md",
     });
     this.replicas = parts.replicas;
     this.#fences = parts.fences;
@@ -227,7 +227,9 @@ export class Segments {
   mustHold(target: SegmentTarget): Log {
     const log = this.#context.store.get(logNameOf(target));
     if (log) return log;
-    throw new UnavailableError(`no local replica of ${target.partition}/${target.segment}`);
+    throw new UnavailableError(
+      `no local replica of segment ${target.segment} of ${target.partition}`,
+    );
   }
 
   /** Number of messages in the local replica, whether committed or not. */
@@ -398,7 +400,7 @@ export class Segments {
     return checks >= DELETED_CHECKS_MIN;
   }
 
-  /** Copies producer and queue state to the open segment, so that the sealed segments with it can be offloaded. */
+  /** Copies producer and queue state to the open segment, so that the sealed segments that hold it can be offloaded. */
   async #unpin(partition: string, segment: OpenSegment, unpinning: Unpinning): Promise<void> {
     try {
       if (unpinning.hasProducers) await segment.batches.carryOver({ evenIfEmpty: true });
@@ -437,9 +439,9 @@ export class Segments {
   }
 
   /**
-   * Copies producer state to the open segment, and returns whether the sealed segment with it can be deleted. On a full
-   * disk, that deletion may be the only way to free space. It is then allowed one hour after the seal, since all of the
-   * segment's producers have been idle for that long.
+   * Copies producer state to the open segment, and returns whether the sealed segment that holds the state can be
+   * deleted. On a full disk the copy fails, and that deletion may be the only way to free space. The deletion is then
+   * allowed one hour after the seal, because all of the segment's producers have been idle for that long.
    */
   async #mayDeleteProducerState(partition: PartitionInfo, segment: OpenSegment): Promise<boolean> {
     const { clock } = this.#context;
@@ -563,11 +565,11 @@ export class Segments {
   }
 
   /**
-   * ⛔ An uncertain replica accepts no appends, even from the local writer. A node that hasn't determined its uncertain
-   * segments yet waits until it has.
+   * ⛔ A replica that may have lost acknowledged records (an *uncertain* replica) accepts no appends, even from the
+   * local writer. A node opens no segment until it has determined which of its replicas are uncertain.
    *
-   * Metadata assigns an uncertain segment to this node only if it is the sole replica. A recovery then seals the
-   * segment and records possible data loss. A writer that resumed would hide that loss.
+   * This node can be the leader of such a segment only if it is the sole replica. A recovery then seals the segment and
+   * records possible data loss. If the writer resumed instead, that loss would go unreported.
    */
   #mayWrite(target: SegmentTarget): boolean {
     const certainty = this.replicas.certaintyOf(target);
@@ -623,7 +625,10 @@ export class Segments {
   }
 }
 
-/** ⛔ Counts only committed messages: retention must not delete older messages because of ones that may be lost. */
+/**
+ * Returns the size of the open segment for retention. ⛔ Counts only committed messages, because retention must not
+ * delete older messages on account of newer messages that may still be lost.
+ */
 export function openPartOf({ writer }: OpenSegment): OpenPart {
   const { offset: count, position: length } = writer.committed;
   const bytes = writer.committed.bytes - writer.control.extraBytes;

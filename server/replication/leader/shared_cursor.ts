@@ -1,5 +1,6 @@
 /**
- * The cursor that all plain `GET`s of a partition share, on the leader of the partition's open segment.
+ * The shared cursor: the one read position that all plain `GET` requests for a partition advance. It is owned by the
+ * leader of the open segment. A *move* is a control record that stores the cursor's new offset.
  *
  * A `GET` completes when the cursor move past its messages is committed. All waiting `GET`s share one read and one
  * control record. ⛔ The move is appended only after its messages are read. Otherwise a read that fails after a durable
@@ -227,7 +228,9 @@ function rejectOversized(
     if (length <= bytesMax) return true;
     const hint = "send GET directly to the partition's leader";
     reject(
-      new TooLargeError(`the next message is too large (${length} bytes uncompressed): ${hint}`),
+      new TooLargeError(
+        `the next message is too large to forward between nodes (${length} bytes uncompressed): ${hint}`,
+      ),
     );
     return false;
   });

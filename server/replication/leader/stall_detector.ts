@@ -8,9 +8,9 @@ import { assert } from "../../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
- * How long accepted records may wait without any commit before the writer ends the segment, in milliseconds. A replica
- * that became uncertain rejects records for the rest of the segment. If the others can't form a write quorum, only a
- * new segment can accept appends.
+ * How long accepted records may wait without any commit before the writer ends the segment, in milliseconds. A follower
+ * that may have lost records, for example in a power loss, rejects all further appends to the segment. If the remaining
+ * replicas can't form a write quorum, only a new segment can accept appends.
  */
 export const STALLED_MS = 3000;
 
@@ -28,9 +28,9 @@ export interface WriterProgress {
   /** The records before this position are durable on a write quorum. */
   readonly committedPosition: number;
   /** The records before this position are committed and written to the local disk. */
-  readonly donePosition: number;
+  readonly readablePosition: number;
   /** Whether the segment has no followers. */
-  readonly isAlone: boolean;
+  readonly isSoleReplica: boolean;
   readonly isSealedEarly: boolean;
   readonly hasLease: boolean;
 }
@@ -54,21 +54,27 @@ export class StallDetector {
 
   /** Returns the stall to handle, or `null`. Call it periodically while appends are pending. */
   check(progress: WriterProgress, nowMs: number): Stall | null {
-    const { committedPosition, donePosition, endPosition, hasLease, isAlone, isSealedEarly } =
-      progress;
-    if (donePosition === endPosition) return this.sinceMs = null;
-    if (this.sinceMs === null || donePosition !== this.#position) {
+    const {
+      committedPosition,
+      readablePosition,
+      endPosition,
+      hasLease,
+      isSoleReplica,
+      isSealedEarly,
+    } = progress;
+    if (readablePosition === endPosition) return this.sinceMs = null;
+    if (this.sinceMs === null || readablePosition !== this.#position) {
       this.sinceMs = nowMs;
-      this.#position = donePosition;
+      this.#position = readablePosition;
     }
     const stalledMs = nowMs - this.sinceMs;
-    const isLocalDisk = isAlone || donePosition < committedPosition;
-    if (stalledMs >= STALLED_MS && !isAlone && !isSealedEarly && hasLease) {
+    const isLocalDisk = isSoleReplica || readablePosition < committedPosition;
+    if (stalledMs >= STALLED_MS && !isSoleReplica && !isSealedEarly && hasLease) {
       return { isLocalDisk, action: "sealEarly" };
     }
     const limitMs = isLocalDisk ? DISK_STALL_MS : isSealedEarly ? 2 * STALLED_MS : STALLED_MS;
     if (stalledMs < limitMs) return null;
-    if (isAlone) this.sinceMs = null;
-    return { isLocalDisk, action: isAlone ? "failAppends" : "abandon" };
+    if (isSoleReplica) this.sinceMs = null;
+    return { isLocalDisk, action: isSoleReplica ? "failAppends" : "abandon" };
   }
 }

@@ -20,8 +20,8 @@ export interface WaitingStream {
  * window, but there may be thousands of streams. While the node is disconnected, they share one wait for the
  * connection.
  *
- * ⛔ Without this limit, other partitions and RPCs would queue behind a full connection buffer. When a node with many
- * partitions reconnected, most records read for it would be rejected by the connection and read again.
+ * ⛔ Without this limit, other partitions and RPCs would queue behind a full connection buffer. After a follower of many
+ * partitions reconnected, the connection would reject most of the records read for it, and they would be read again.
  */
 export class StreamWindow {
   #bytes = 0;
@@ -39,7 +39,7 @@ export class StreamWindow {
   }
 
   /** Whether the stream is waiting for capacity. */
-  isAwaitedBy(stream: WaitingStream): boolean {
+  isQueued(stream: WaitingStream): boolean {
     return this.#waiting.has(stream);
   }
 

@@ -295,9 +295,9 @@ export class Failover {
 
 /**
  * Whether the open segment needs a recovery: its seal has started, its leader has restarted with a new node epoch
- * (which must not write it), or its leader is unresponsive. An unreplicated segment waits for its node instead, since
- * no other node has the data. The exception is a node that was removed before the segment was assigned, and so never
- * returns. Pure.
+ * (which must not write to the segment), or its leader is unresponsive. An unreplicated segment waits for its node
+ * instead, since no other node has the data. The exception is a node that was removed before the segment was assigned
+ * to it, because that node never returns. Pure.
  */
 export function needsRecovery(
   open: SegmentInfo,

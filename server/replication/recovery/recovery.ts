@@ -3,6 +3,9 @@
  * choose the length, copy the tail, and seal. Any node can repeat any step, and recoveries may run concurrently. The
  * first `SealSegment` wins, and every length that a recovery can choose includes all acknowledged messages.
  *
+ * A replica is *uncertain* if it may have lost acknowledged records, for example in a power loss, and *certain*
+ * otherwise. Only certain replicas count toward the recovery's quorum.
+ *
  * @module
  */
 
@@ -22,7 +25,7 @@ import type { FenceResponse } from "../follower/mod.ts";
 
 /** Timeout of a fence request, in milliseconds. */
 export const FENCE_TIMEOUT_MS = 2000;
-/** How long to wait for the remaining replicas after a quorum of certain ones has responded, in milliseconds. */
+/** How long to wait for the remaining replicas after a quorum of certain replicas has responded, in milliseconds. */
 const STRAGGLER_MS = 100;
 
 /** The requests that a recovery sends to replicas, including the local one. */
@@ -101,7 +104,8 @@ async function sealLongest(
   const decision = decideSeal(responses, segment);
   if (decision === null) {
     throw new UnavailableError(
-      `${target.partition}/${target.segment}: only ${responses.length} of ${replicas.length} replicas responded`,
+      `failed to recover segment ${target.segment} of ${target.partition}: ` +
+        `only ${responses.length} of ${replicas.length} replicas responded`,
     );
   }
   emitterOf(parts.events, target)?.({
@@ -116,7 +120,8 @@ async function sealLongest(
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
-    // ⛔ Drop a corrupt tail only if the other replicas form a certain quorum, which proves it was never acknowledged.
+    // ⛔ Drop a corrupt tail only if the other responses include a quorum of certain replicas. That quorum proves that
+    // the tail was never acknowledged.
     if (!isCorrupt || decideSeal(others, segment)?.mayHaveLost !== false) throw error;
     return await sealLongest(parts, target, { ...segment, responses: others });
   }
@@ -299,7 +304,7 @@ async function copyTail(
   });
   if (holders >= copies) return;
   throw new UnavailableError(
-    `failed to copy the tail of ${target.partition}/${target.segment}: ${reason}`,
+    `failed to copy the tail of segment ${target.segment} of ${target.partition}: ${reason}`,
     { cause: reason },
   );
 }
@@ -352,8 +357,8 @@ async function seal(
 }
 
 /**
- * Returns the cursor of the longest replica that can read it. A longer replica has all records of a shorter one, but
- * its last control record may be corrupt.
+ * Returns the `GET` cursor from the longest replica whose last control record is readable. A longer replica has all
+ * records of a shorter replica, but its last control record may be corrupt.
  */
 function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
   const readable = responses.filter(({ cursor }) => cursor !== null);
@@ -377,7 +382,10 @@ function sealedFlag(
   return (reliable.length > 0 ? reliable : responses).some((response) => response[what]);
 }
 
-/** ⛔ Only a replica of the sealed length records which delay lists are in use. If none is readable, assume all are. */
+/**
+ * Returns the oldest segment with a delay list (an index of delayed messages) that is still in use. ⛔ Only a replica of
+ * exactly the sealed length has the current value. If no such replica is readable, all lists are assumed to be in use.
+ */
 function listsFromAtEnd(
   { responses, longest }: Pick<SealDecision, "longest"> & {
     responses: readonly NodeFenceResponse[];
@@ -391,9 +399,9 @@ function listsFromAtEnd(
 }
 
 /**
- * Returns the transaction state at the sealed length. ⛔ Only a replica of exactly that length is reliable: a shorter
- * one may be missing the start of a transaction. If none is readable, all messages count as unstable until the next
- * leader has loaded the producer table.
+ * Returns the transaction state at the sealed length. ⛔ Only a replica of exactly that length is reliable, because a
+ * shorter replica may be missing the start of a transaction. If no such replica is readable, all messages count as
+ * unstable until the next leader has loaded the producer table.
  */
 function transactionsAtEnd(
   { responses, longest }: Pick<SealDecision, "longest"> & {

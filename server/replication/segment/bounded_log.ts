@@ -83,7 +83,9 @@ export class BoundedLog {
       const last = await source.lastControl();
       if (last === null || last.position < this.length) return last && last.payload;
     }
-    throw new UnavailableError(`the local replica isn't aligned with length ${this.length} yet`);
+    throw new UnavailableError(
+      `the local replica does not yet match the segment's sealed length ${this.length}`,
+    );
   }
 
   #mustHave(position: number): void {
@@ -92,7 +94,7 @@ export class BoundedLog {
 
   #lacks(position: number): UnavailableError {
     return new UnavailableError(
-      `this replica has no record at position ${position}; the read is bounded at ${this.length}`,
+      `the local replica has no record at position ${position} (read limit ${this.length})`,
     );
   }
 }
@@ -128,7 +130,9 @@ export async function readMessagesBefore(
   source: Pick<Log, "readFromOffset">,
   { copy, end, limits, offset }: MessageRange,
 ): Promise<{ messages: BoundedMessages; isCutShort: boolean }> {
-  if (offset >= end) throw new UnavailableError(`offset ${offset} is not before the bound ${end}`);
+  if (offset >= end) {
+    throw new UnavailableError(`segment offset ${offset} is at or beyond the read limit ${end}`);
+  }
   const read = await source.readFromOffset(offset, limits);
   const own = copy === undefined ? read : { ...read, bytes: copy(read.bytes) };
   return { messages: messagesIn(own, end), isCutShort: read.isCutShort === true };

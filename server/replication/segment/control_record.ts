@@ -1,6 +1,7 @@
 /**
- * Control records: the log records of a segment that are not messages. The last one is sufficient to find the shared
- * cursor, the first unstable offset, and the positions of the producer and queue state.
+ * Control records: the log records of a segment that are not messages. The last control record is sufficient to find
+ * the shared cursor (the read position of `GET` requests), the first unstable offset, and the positions of the producer
+ * and queue state. A *delay list* is a queue's index of delayed messages, stored in one or more parts.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -18,7 +19,7 @@
  * | 8, 4, 8 | kinds 3, 4: producer id, producer epoch, transaction number |
  * | 1… | kinds 3, 4: a flag for whether it aborts messages, and if so an {@link abortList} |
  *
- * Future kinds must have the same header as kind 2, so that this version can recover a segment that a newer one wrote.
+ * Future kinds must have the same header as kind 2, so that this version can recover segments of a newer version.
  *
  * @module
  */
@@ -275,7 +276,8 @@ function positionOf(stored: number): number | null {
 
 /**
  * Returns the state in the last control record, or `null` if there is none or it is unreadable. Throwing would prevent
- * the seal and block the partition. The log records any corruption, which makes this replica uncertain.
+ * the seal and block the partition. The log records any corruption, so a recovery excludes this replica from its
+ * quorum.
  */
 export async function lastControlOf(
   log: Pick<Log, "endOffset" | "endPosition" | "lastControl"> | undefined,

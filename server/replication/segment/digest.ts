@@ -72,7 +72,7 @@ export class SharedDigests {
     this.#crc32c = crc32c;
   }
 
-  /** Caches a digest from a caller that has just read the complete log from its extents. */
+  /** Caches a digest from a caller that has just read the complete log from disk. */
   remember(log: Log, digest: Digest): void {
     const untilMs = this.#clock.nowMs() + CACHE_TTL_MS;
     this.#known.set(log, { length: digest.length, digest: Promise.resolve(digest), untilMs });
@@ -87,7 +87,7 @@ export class SharedDigests {
     const digest = digestOf(log, this.#crc32c);
     const known = { length: log.endPosition, digest, untilMs: Infinity };
     this.#known.set(log, known);
-    // Cache it for as long as it took to compute. Only slow computations cause retries.
+    // Cache the digest for as long as it took to compute, because only slow computations cause retries.
     digest.then(() => known.untilMs = 2 * this.#clock.nowMs() - startMs, () => known.untilMs = 0);
     return digest;
   }

@@ -15,7 +15,7 @@ import { type Clock, type Logger, sleep } from "../../../world/mod.ts";
 
 /** The log for probe writes. It is deleted after a successful probe. */
 const PROBE_LOG = "trial";
-/** Minimum size of a probe write. It must need a new extent, because a smaller write may fit into an existing one. */
+/** Minimum size of a probe write. It must allocate new disk space; a smaller write may fit into allocated space. */
 const PROBE_BYTES_MIN = 64 * 1024;
 /** Interval between probe writes, in milliseconds. */
 const PROBE_INTERVAL_MS = 500;
@@ -36,7 +36,8 @@ export class DiskSpace {
   /** Size of the largest append that the local disk has rejected. */
   #rejectedBytes = 0;
   /**
-   * Size of the smallest append rejected for lack of space, locally or by the quorum. Reset when that size succeeds.
+   * Size of the smallest append that was rejected for lack of space, locally or by the quorum. It is reset when an
+   * append of at least that size is committed.
    */
   #tooLargeBytes = Infinity;
 

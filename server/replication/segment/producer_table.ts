@@ -18,7 +18,8 @@
  * | 4 | if it has a tag: the tag of its user |
  * | … | if it has a transaction: {@link STORED_TRANSACTION} |
  *
- * The table stores ages instead of timestamps, so that a clock jump can't expire a producer.
+ * The table stores ages instead of timestamps, so that a clock jump can't expire a producer. A producer's *tag*
+ * identifies the user who owns it. docs/internals/restore.md defines rule M9.
  *
  * @module
  */
@@ -44,7 +45,7 @@ import {
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
-import { SEQUENCES } from "../../records/mod.ts";
+import { SEQUENCE_MODULUS } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
 /** Number of batches retained per producer. Kafka's idempotent clients have at most this many in flight. */
@@ -56,12 +57,13 @@ export const PRODUCERS_RETAINED = 10_000;
 /** The shortened idle timeout, in milliseconds. */
 export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 /**
- * Above `SPENT_RETAINED` producers, those that can no longer retry a batch expire after `SPENT_MS_MAX` milliseconds.
- * Each HTTP transaction may use a new producer. No coordinator response stays in flight for that long.
+ * Above `FINISHED_RETAINED` producers, those that can no longer retry a batch expire after `FINISHED_MS_MAX`
+ * milliseconds, because each HTTP transaction may use a new producer. The timeout is safe because no coordinator
+ * response stays in flight for that long.
  */
-const SPENT_RETAINED = 1000;
-const SPENT_MS_MAX = 300_000;
-/** Maximum number of producers. Above it, the users with the most producers lose their longest-idle ones. */
+const FINISHED_RETAINED = 1000;
+const FINISHED_MS_MAX = 300_000;
+/** Maximum number of producers. Above it, the longest-idle producers of the users with the most are evicted. */
 export const PRODUCERS_MAX = 100_000;
 /** Number of new producers that triggers an expiry scan. */
 const SWEEP_EVERY = 10_000;
@@ -141,7 +143,7 @@ interface KnownBatch {
 interface Producer {
   readonly id: bigint;
   lastSeenMs: number;
-  /** The user whose fair share it counts toward. 0 if it has none, or was replayed from the log after the snapshot. */
+  /** Identifies the owning user. 0 if there is none, or if the producer was replayed from the log after a snapshot. */
   tag: number;
   /** The latest batch, or `null` if only the end of a transaction is recorded. */
   last: KnownBatch | null;
@@ -181,11 +183,11 @@ export class ProducerTable {
   accept(batch: SequencedBatch, { offset, nowMs }: { offset: number; nowMs: number }): number {
     const producer = this.#producers.get(batch.producerId);
     if (producer !== undefined) {
-      mustNotBeFenced(producer, batch);
+      validateEpoch(producer, batch);
       const known = findDuplicate(producer, batch);
       producer.lastSeenMs = nowMs;
       if (known !== null) return known.offset;
-      mustFollow(producer, batch);
+      validateSequence(producer, batch);
     }
     const added = this.#add(producer, batch, { offset, nowMs });
     if (added.tag !== (batch.leaderEpoch ?? 0)) this.unsavedTags++;
@@ -239,13 +241,13 @@ export class ProducerTable {
 
   /**
    * ⛔ A batch may open a transaction only if it is newer than the last one that ended in this partition. Otherwise:
-   * 1. The coordinator responds that transaction 7 is open, and then decides its outcome.
-   * 2. This partition has no batch of 7, and acknowledges its end.
-   * 3. The first response arrives, and the batch opens 7, which is now a hanging transaction.
+   * 1. The coordinator confirms to this leader that transaction 7 is open, and then commits or aborts it.
+   * 2. This partition has no batch of transaction 7, and acknowledges its end.
+   * 3. The delayed confirmation arrives, and the batch opens transaction 7, which is now a hanging transaction.
    *
    * @throws {TransactionEndingError | UnavailableError} The producer retries, and the coordinator is queried again.
    */
-  mustBeAbleToBegin({ producerId, transaction }: ProducerTransaction): void {
+  validateBegin({ producerId, transaction }: ProducerTransaction): void {
     const known = this.transactionOf(producerId);
     if (known !== null && known.openFrom !== null) {
       throw new TransactionEndingError(
@@ -428,7 +430,10 @@ export class ProducerTable {
     return added;
   }
 
-  /** ⛔ Evicts per user. Otherwise one user's new producers would evict all others, whose retries become duplicates. */
+  /**
+   * ⛔ Evicts per user. Otherwise one user's new producers would evict those of all other users, and retries of the
+   * evicted producers would be stored as duplicates.
+   */
   #evict(): void {
     const closed = this.#producers.values().filter((producer) => !this.#open?.has(producer));
     const byUser = [...Map.groupBy(closed, ({ tag }) => tag).values()];
@@ -443,11 +448,11 @@ export class ProducerTable {
   }
 
   #expireIdle(nowMs: number, idleMs: number): void {
-    const isMany = this.size > SPENT_RETAINED;
+    const isMany = this.size > FINISHED_RETAINED;
     for (const producer of this.#producers.values()) {
       // ⛔ Never expire an open transaction: its messages would become visible, and an abort couldn't filter them.
       if (this.#open?.has(producer)) continue;
-      const limitMs = isMany && isSpent(producer) ? Math.min(idleMs, SPENT_MS_MAX) : idleMs;
+      const limitMs = isMany && isFinished(producer) ? Math.min(idleMs, FINISHED_MS_MAX) : idleMs;
       if (nowMs - producer.lastSeenMs >= limitMs) this.#remove(producer);
     }
   }
@@ -459,7 +464,7 @@ export class ProducerTable {
 }
 
 /** Whether the producer's transaction ended with a higher epoch than its batches, so that none can be retried. */
-function isSpent({ last, transaction }: Producer): boolean {
+function isFinished({ last, transaction }: Producer): boolean {
   return transaction !== null && transaction.epoch > (last?.epoch ?? -1);
 }
 
@@ -476,7 +481,7 @@ function describe(producer: Producer, nowMs: number): ProducerDescription {
     producerId: id,
     producerEpoch,
     lastSequence: last?.epoch === producerEpoch
-      ? (last.sequence + last.messages - 1) % SEQUENCES
+      ? (last.sequence + last.messages - 1) % SEQUENCE_MODULUS
       : -1,
     silentMs: Math.max(0, Math.floor(nowMs - lastSeenMs)),
     transaction: transaction?.number ?? 0n,
@@ -496,7 +501,7 @@ function findDuplicate({ last }: Producer, batch: SequencedBatch): KnownBatch | 
   return null;
 }
 
-function mustNotBeFenced(producer: Producer, { producerEpoch }: SequencedBatch): void {
+function validateEpoch(producer: Producer, { producerEpoch }: SequencedBatch): void {
   const epoch = epochOf(producer);
   if (producerEpoch >= epoch) return;
   throw new ProducerFencedError(
@@ -504,7 +509,7 @@ function mustNotBeFenced(producer: Producer, { producerEpoch }: SequencedBatch):
   );
 }
 
-function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch): void {
+function validateSequence({ id, last, transaction }: Producer, batch: SequencedBatch): void {
   const { producerEpoch: epoch, baseSequence: sequence } = batch;
   if (transaction !== null && transaction.openFrom !== null && !batch.isTransactional) {
     throw new InvalidTransactionStateError(
@@ -512,10 +517,10 @@ function mustFollow({ id, last, transaction }: Producer, batch: SequencedBatch):
     );
   }
   if (last === null) return;
-  const expected = epoch > last.epoch ? 0 : (last.sequence + last.messages) % SEQUENCES;
+  const expected = epoch > last.epoch ? 0 : (last.sequence + last.messages) % SEQUENCE_MODULUS;
   if (sequence === expected) return;
-  const ahead = (sequence - expected + SEQUENCES) % SEQUENCES;
-  if (last.mayLeaveGap && (ahead < SEQUENCES / 2 || epoch > last.epoch)) return;
+  const ahead = (sequence - expected + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
+  if (last.mayLeaveGap && (ahead < SEQUENCE_MODULUS / 2 || epoch > last.epoch)) return;
   throw new OutOfOrderSequenceError(
     `out-of-order sequence number ${sequence} for producer ${id}: expected ${expected}`,
   );

@@ -197,9 +197,9 @@ Deno.test("ProducerTable limits open transactions, and reports the oldest", () =
   for (let id = 0; id < OPEN_TRANSACTIONS_MAX; id++) {
     table.recordTransaction(of(id), { openFrom: 100 + id, nowMs: id });
   }
-  assert.throws(() => table.mustBeAbleToBegin(of(OPEN_TRANSACTIONS_MAX)), UnavailableError);
+  assert.throws(() => table.validateBegin(of(OPEN_TRANSACTIONS_MAX)), UnavailableError);
   table.recordTransaction(of(0), { openFrom: null, nowMs: 20_000 });
-  table.mustBeAbleToBegin(of(OPEN_TRANSACTIONS_MAX));
+  table.validateBegin(of(OPEN_TRANSACTIONS_MAX));
   const writer = new ByteWriter();
   table.write(writer, 20_000);
   const { openFrom, openMs, producerId } = ProducerTable.read(new ByteReader(writer.view), 0)

@@ -1,5 +1,5 @@
 /**
- * Reads a partition's queue state records and delay list parts.
+ * Reads a partition's queue state records, and the parts of its delay lists (indexes of delayed messages).
  *
  * @module
  */
@@ -11,8 +11,8 @@ import { decodeControl, queuesIn } from "./control_record.ts";
 
 /**
  * Returns the content of the record at `position`, or of the last queue state record if `position` is `null`. The
- * result is empty if there is none. ⛔ For a change record, it is the snapshot followed by all changes up to that
- * record.
+ * result is empty if there is no such record. ⛔ For a change record, the result is the last snapshot followed by all
+ * changes up to that record.
  *
  * @throws {UnavailableError} if the replica is missing the record, or isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}

@@ -1,7 +1,9 @@
 /**
  * Trace events that map the code's steps to the actions of `spec/Walrus.tla`. `tests/conformance/replication/` checks
  * them against the specification. An event is emitted when its step takes effect locally, before another node can
- * observe it.
+ * observe it. The comment of each event starts with the names of the corresponding actions.
+ *
+ * A replica is *uncertain* if it may have lost acknowledged records or a fence, and *certain* otherwise.
  *
  * Events cost nothing without a listener, because emitters are optional and called as `emit?.({ … })`. Appends emit one
  * event per batch.

@@ -14,9 +14,9 @@ import type { SegmentTarget } from "./segment_name.ts";
 /** The pseudo node id of the bucket as a copy source. No node has this id. ⛔ It never counts toward a quorum. */
 export const BUCKET = 0;
 
-/** A segment's log in the bucket. Each call throws {@link UnavailableError} if the bucket times out (some seconds). */
+/** A segment's log in the bucket. Each call throws {@link UnavailableError} if the bucket doesn't respond in time. */
 export interface StoredLog extends LogSource {
-  /** Here `maxRecords` counts offsets. ⛔ Copy the bytes: they are shared, and valid only in this event loop turn. */
+  /** Here `maxRecords` counts offsets. ⛔ The returned bytes are shared, so copy them before the next `await`. */
   readFromOffset: Log["readFromOffset"];
   /** Returns the digest from the object's index. */
   digest(): Promise<Digest>;
@@ -26,8 +26,8 @@ export interface StoredLog extends LogSource {
 
 /**
  * Opens a log in the bucket, or returns `null` if metadata doesn't list it as uploaded. With `isNonBlocking`, a call
- * that would wait throws {@link WouldBlockError}. `known` supplies the segment if it is folded, and so absent from
- * metadata.
+ * that would wait throws {@link WouldBlockError}. `known` supplies the segment if only a manifest in the bucket lists
+ * it, because it is part of a folded range (see `metadata/folds.ts`).
  */
 export type StoredLogs = (
   target: SegmentTarget,
@@ -60,8 +60,8 @@ export async function mustReadManifest(
 ): Promise<RangeSegments> {
   if (manifests !== undefined) return await manifests(folded, options);
   throw new UnavailableError(
-    `failed to read segment ${folded.range.number} of ${folded.partition.name} from the bucket: ` +
-      "no bucket is configured; start this node with --bucket",
+    `failed to read segment ${folded.range.number} of ${folded.partition.name} ` +
+      "because no bucket is configured: start this node with --bucket",
   );
 }
 
@@ -74,16 +74,16 @@ export class WouldBlockError extends UnavailableError {
 }
 
 /** Opens a log that must be in the bucket. `logs` is `undefined` on a node without one. @throws {UnavailableError} */
-export function mustBeStored(
+export function openStoredLog(
   logs: StoredLogs | undefined,
   ...[target, options]: Parameters<StoredLogs>
 ): StoredLog {
   const log = logs?.(target, options);
   if (log) return log;
   const why = logs
-    ? "it is not uploaded"
-    : "no bucket is configured; start this node with --bucket";
+    ? "it has not been uploaded"
+    : "no bucket is configured: start this node with --bucket";
   throw new UnavailableError(
-    `failed to read segment ${target.segment} of ${target.partition} from the bucket: ${why}`,
+    `failed to read segment ${target.segment} of ${target.partition} from the bucket because ${why}`,
   );
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { bucketReadsOf, parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
-import { mustBeValidState } from "../../../server/features/backup/restore_point_checks.ts";
+import { validateMetadataState } from "../../../server/features/backup/restore_point_checks.ts";
 import { listEntries, listUnfolded } from "../../../server/features/backup/segment_listing.ts";
 import { isFolded, segmentAt, totalSegmentsOf } from "../../../server/metadata/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
@@ -13,7 +13,7 @@ const SHAPE = { clusterId: "c", wallMs: 1.8e12, partitions: 3, offloaded: 1503, 
 
 Deno.test("agedMetadata() has folded segments that can be read and listed", async () => {
   const { bucket: store, logsOf, segmentEntries, state } = agedMetadata({ ...SHAPE, held: 2 });
-  mustBeValidState(state);
+  validateMetadataState(state);
   const partition = state.partitions.get("aged/2")!, clock = new SimClock();
   assert.deepEqual([partition.segments.length, totalSegmentsOf(partition)], [8, 1506]);
   assert.equal([...logsOf(1)].length, 6);

@@ -144,7 +144,7 @@ class SparseFiles {
   place(group: readonly SealedLog[]): LogImage[] {
     const logs = group.map(({ bytes, name, positions }): LogImage => ({
       ...newLogImage(this.#image.nextLogId++, name, null),
-      known: { position: positions, offset: positions, payload: bytes },
+      knownEnd: { position: positions, offset: positions, payload: bytes },
     }));
     for (let growing = logs; growing.length > 0;) {
       growing = growing.filter((log) => this.#maybeAddExtent(log));
@@ -161,7 +161,7 @@ class SparseFiles {
     this.#start = 0;
   }
 
-  #maybeAddExtent({ extents, known }: LogImage): boolean {
+  #maybeAddExtent({ extents, knownEnd: known }: LogImage): boolean {
     const { extentBytesMax, fileBytesMax } = DEFAULT_LIMITS, last = extents.at(-1);
     const payload = last === undefined ? 0 : last.first.payload + last.sizeBytes;
     if (payload >= known.payload) return false;

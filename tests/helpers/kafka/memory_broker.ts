@@ -170,6 +170,7 @@ export class MemoryBroker implements Partial<Broker> {
       firstOffset,
       leaderEpoch: EPOCH,
       highWatermark: end,
+      topicId: this.#topics.get(parsePartitionName(name).topic)!.topicId,
     };
   }
 

@@ -237,7 +237,7 @@ export class SimDisk implements Disk {
       for (const [index, file] of files.entries()) {
         for (let step = 0; step < SYNC_STEPS; step++) await this.#pass();
         this.#mustSync(file as SimFile, (file as SimFile).second);
-        this.#mustTakeChanges();
+        this.#assertWritable();
         (file as SimFile).inode.syncFirst(begun[index]!);
       }
     });
@@ -342,11 +342,11 @@ export class SimDisk implements Disk {
   /** Makes the names of all files durable. */
   #syncNames(file: string): void {
     this.#failedSync ??= this.#drive.maybeFault("sync", file);
-    this.#mustTakeChanges();
+    this.#assertWritable();
     this.#drive.syncNames();
   }
 
-  #mustTakeChanges(): void {
+  #assertWritable(): void {
     if (this.#failedSync !== null) throw this.#failedSync;
   }
 
@@ -363,7 +363,7 @@ export class SimDisk implements Disk {
 
   #change<T>(work: () => Promise<T>): Promise<T> {
     return this.#run(() => {
-      this.#mustTakeChanges();
+      this.#assertWritable();
       return work();
     });
   }

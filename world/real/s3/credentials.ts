@@ -70,7 +70,7 @@ export class CredentialSource {
       throw denied("AWS_ACCESS_KEY_ID is set without a secret key", "Set AWS_SECRET_ACCESS_KEY");
     }
     if (this.#failure !== null && clock.nowMs() < this.#failure.endMs) throw this.#failure.error;
-    return await (this.#lookup ??= this.#ask(this.#provider).catch((error) => {
+    return await (this.#lookup ??= this.#lookUp(this.#provider).catch((error) => {
       this.#provider = null;
       this.#failure = { error, endMs: clock.nowMs() + BACKOFF_MS };
       throw error;
@@ -83,7 +83,7 @@ export class CredentialSource {
     if (environment("AWS_ACCESS_KEY_ID")) return false;
     // Limit the lookups, because the usual cause is a missing permission that new credentials do not fix.
     if (clock.nowMs() >= this.#replacement.startMs + REPLACE_MS) {
-      const done = this.#ask(null).then(() => {}, () => {});
+      const done = this.#lookUp(null).then(() => {}, () => {});
       this.#replacement = { done, startMs: clock.nowMs() };
     }
     await this.#replacement.done;
@@ -93,7 +93,7 @@ export class CredentialSource {
   }
 
   /** Queries the given provider. If there is none, creates one and retains it on success. */
-  async #ask(known: Provider | null): Promise<Credentials> {
+  async #lookUp(known: Provider | null): Promise<Credentials> {
     if (this.#hungLookups >= HUNG_LOOKUPS_MAX) {
       throw denied(
         `${HUNG_LOOKUPS_MAX} credential lookups are hung`,

@@ -171,7 +171,10 @@ export class S3Store implements ObjectStore {
     // ⛔ Verify the copy. Status 200 is sent before the copy completes, and the response body may be truncated.
     const [source, copy] = await Promise.all([this.head(from), this.head(to)]);
     if (copy !== null && copy.lengthBytes === source?.lengthBytes) return;
-    throw new ObjectStoreError("unavailable", `the copy ${this.url}/${to} is incomplete`);
+    throw new ObjectStoreError(
+      "unavailable",
+      `the copy of ${this.url}/${from} to ${this.url}/${to} is incomplete`,
+    );
   }
 
   async nowMs(): Promise<number> {

@@ -87,7 +87,7 @@ export class Uploader {
           }
           const taken = chunk.subarray(0, this.#partBytes - length);
           buffers[0]!.set(taken, length);
-          // Checksum the bytes while they are in the CPU cache. A complete part would block for milliseconds.
+          // Checksum each chunk while it is in the CPU cache. Checksumming a whole part would block for milliseconds.
           crc = this.#crc32c(taken, 0, taken.length, crc);
           objectCrc = upload === null ? crc : this.#crc32c(taken, 0, taken.length, objectCrc);
           length += taken.length;
@@ -181,7 +181,7 @@ export class Uploader {
     if (head?.lengthBytes === lengthBytes && (!hasChecksums || (head.crc32c ?? crc) === crc)) {
       return;
     }
-    throw new ObjectStoreError("unavailable", `${key} does not match the uploaded data`);
+    throw new ObjectStoreError("unavailable", `object ${key} does not match the uploaded data`);
   }
 
   /** Uploaded parts are billed until the upload is aborted. If this fails, only a lifecycle rule removes them. */

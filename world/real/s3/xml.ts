@@ -27,7 +27,7 @@ export function elementsIn(xml: string, name: string): string[] {
   return elements;
 }
 
-/** Returns the content position of the next element with this name, or −1. A sweep calls this millions of times. */
+/** Returns the content position of the next element with this name, or −1. Large listings make this a hot path. */
 function contentAt(xml: string, name: string, from: number): number {
   for (let at = xml.indexOf(name, from + 1); at >= 0; at = xml.indexOf(name, at + 1)) {
     if (xml[at - 1] !== "<") continue;

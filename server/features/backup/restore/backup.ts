@@ -1,6 +1,8 @@
 /**
  * Locates a cluster's backup in a bucket, and selects a restore point. It only reads (rule 8).
  *
+ * Rules 8 and 12 are defined in docs/internals/backup.md.
+ *
  * @module
  */
 
@@ -112,7 +114,8 @@ export class Backup {
 
   /**
    * Opens a backup. ⛔ It never guesses among several clusters, because the newest backup may be from a node that
-   * started with an empty disk. Among one cluster's folders it uses the open one, unless `clusterId` names another.
+   * started with an empty disk. If one cluster has several folders, it uses the folder that is not closed
+   * (`claims.ts`), unless `clusterId` names another.
    *
    * @param options.clusterId The cluster id, or a prefix of it.
    * @param options.runningId The id of the cluster into which a topic is restored. It resolves an ambiguous choice.
@@ -187,22 +190,24 @@ export class Backup {
           `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
       );
     }
-    // The original folder may not be closed yet. Any other open folder is current, so newer data is a clone's.
+    // The original folder may be obsolete without having been closed yet. Any other open folder is the current one, so
+    // newer data elsewhere belongs to a clone.
     const hasEnded = this.#isClosed || this.clusterId === idOf(this);
     if (hasEnded && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(
-        `the backup had moved to a new folder by that time. Choose that folder, --cluster ${other.folder}, ` +
-          `or the last restore point of this one, --at ${isoText(found.timeMs)}`,
+        `the backup had moved to a new folder by that time. To restore from it, pass --cluster ${other.folder}. ` +
+          `For the last restore point of the old folder, pass --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;
     const whole = restorePoints.findLast(({ isWhole }) => isWhole);
     throw new RestoreError(
       "the latest restore point is partial: some partitions were unresponsive and are stale, so " +
-        `transactions may be restored incompletely. Choose the latest, --at ${
-          isoText(found.timeMs)
-        }` +
-        (whole === undefined ? "" : `, or the last complete one, --at ${isoText(whole.timeMs)}`),
+        "transactions may be restored incompletely. " +
+        `To restore it anyway, pass --at ${isoText(found.timeMs)}` +
+        (whole === undefined
+          ? ""
+          : `. For the last complete restore point, pass --at ${isoText(whole.timeMs)}`),
     );
   }
 

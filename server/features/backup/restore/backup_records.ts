@@ -6,6 +6,8 @@
  * ⛔ An object counts as lost only if it is missing or fails its checksum twice. Any other error fails the read, so
  * that a brief outage cannot cause a hole.
  *
+ * Rule U3 is defined in docs/internals/bucket-layout.md.
+ *
  * @module
  */
 
@@ -120,7 +122,7 @@ export class BackupRecords {
       if (unread().length === 0 || (times > 1 && lost === this.#unusable)) break;
       await this.#listTails();
     }
-    for (const wanted of unread()) this.#mustNotBeArchived(wanted);
+    for (const wanted of unread()) this.#throwIfArchived(wanted);
   }
 
   /** Reads all available records of one segment, skipping gaps. Returns whether the segment was complete. */
@@ -168,7 +170,7 @@ export class BackupRecords {
       const chunks = this.#chunksOf(wanted.id), last = chunks.cover(wanted, this.#isUsable).at(-1);
       if ((last === undefined ? 0 : chunks.toOf(last)) >= wanted.end) return;
       if ((await this.#partsInObject(wanted)).length > 0) return;
-      this.#mustNotBeArchived(wanted);
+      this.#throwIfArchived(wanted);
       missing.push(wanted);
     }, REQUEST_LIMIT);
     return missing;
@@ -178,7 +180,7 @@ export class BackupRecords {
     return this.lostObjects.size + this.#archived.size;
   }
 
-  #mustNotBeArchived(wanted: Wanted): void {
+  #throwIfArchived(wanted: Wanted): void {
     const own = this.#objectsOf(wanted).find((name) => this.#archived.has(name));
     // The content of an archived tail object is unknown, so it may include the missing records.
     const isInTails = wanted.stored === null && wanted.id.generation === 0;

@@ -2,6 +2,8 @@
  * The closing segment that a restore appends to a partition. It contains the producer state, markers for all open
  * transactions, and the queue state. The next leader loads them as it would after any seal.
  *
+ * Rule M3 is defined in docs/internals/backup.md.
+ *
  * @module
  */
 
@@ -51,7 +53,8 @@ export function encodeClosing(
     table.allowGaps();
     add(encodeTable(control, { table, position: 0, nowMs: 0 }));
   }
-  // ⛔ M3. End every open transaction. The restored coordinator has no record of those that started after its state.
+  // ⛔ M3. End every open transaction. The restored coordinator does not know the transactions that started after its
+  // state was captured, so it would never end them.
   for (const { openFrom, ...open } of [...table?.openTransactions() ?? []]) {
     const end = { ...open, isCommit: isCommitted(open.transaction) };
     const offset = baseOffset + records.entryCount;

@@ -3,6 +3,8 @@
  *
  * A restore does not copy this topic. Most values change, so it writes a new one with the latest value of each key.
  *
+ * Rule 10 is defined in docs/internals/backup.md. Rule M8 is defined in docs/internals/restore.md.
+ *
  * @module
  */
 

@@ -1,5 +1,8 @@
 /**
- * Plans a restore: which segments of each partition are restored, and where the last one ends. It only reads.
+ * Plans a restore: which segments of each partition are restored, and where the last one ends. It only reads. The steps
+ * and passes that the comments mention are those of the backup's offset survey (`../survey.ts`).
+ *
+ * Rules 8, M3 and M6 are defined in docs/internals/backup.md.
  *
  * @module
  */
@@ -7,7 +10,7 @@
 import { RecordReader } from "../../../../storage/mod.ts";
 import { MalformedError } from "../../../../world/mod.ts";
 import { type ListedRestorePoint, readRestorePoint, readStateBefore } from "../restore_point.ts";
-import { mustBeValidState } from "../restore_point_checks.ts";
+import { validateMetadataState } from "../restore_point_checks.ts";
 import type { RestorePoint, RestorePointPartition, SurveyedEnd } from "../restore_point_types.ts";
 import { segmentIdOf } from "../names.ts";
 import { transactionNumber } from "../../../common/mod.ts";
@@ -105,7 +108,7 @@ async function planListed(
   const { restorePoint, state } = await readMetadata(backup, listed);
   const cycle = replayCycle(state, restorePoint);
   if (topic !== undefined) {
-    await mustMatchRequest(backup, { restorePoint, state, topic, hasTime });
+    await validateRequestedTopic(backup, { restorePoint, state, topic, hasTime });
     keepOnly(state, topic);
   }
   const newest = await newestSegments(backup, restorePoint);
@@ -224,7 +227,7 @@ function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoi
       if (change.kind === "partition") capture(state.partitions.get(change.partition));
     }
   }
-  mustBeValidState(state);
+  validateMetadataState(state);
   return cycle;
 }
 
@@ -234,19 +237,19 @@ function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoi
  *
  * @throws {RestoreError}
  */
-async function mustMatchRequest(
+async function validateRequestedTopic(
   backup: Backup,
-  { hasTime, ...asked }: RequestedTopic & { hasTime: boolean },
+  { hasTime, ...requested }: RequestedTopic & { hasTime: boolean },
 ): Promise<void> {
-  const { restorePoint, state, topic } = asked, time = isoText(restorePoint.timeMs);
+  const { restorePoint, state, topic } = requested, time = isoText(restorePoint.timeMs);
   const isThere = state.topics.has(topic) && !isInternal(topic);
   if (isThere && hasTime) return;
-  const lastMs = await beforeDeletion(backup, asked);
+  const lastMs = await beforeDeletion(backup, requested);
   if (isThere && lastMs === null) return;
   const last = lastMs !== null && `The last restore point with it is --at ${isoText(lastMs)}`;
   throw new RestoreError(
     isThere
-      ? `${topic} was deleted and recreated. ${last}, and the new topic is in --at ${time}`
+      ? `topic ${topic} was deleted and recreated. ${last}, and the new topic is in --at ${time}`
       : last
       ? `topic ${topic} did not exist at ${time}: it was deleted. ${last}`
       : `topic ${topic} did not exist at ${time}. Use --dry-run to list the topics of a restore point`,
@@ -403,7 +406,8 @@ async function readCoordinator(
 }
 
 /**
- * ⛔ M3. Truncates each partition, after its first pass, at the first commit that the offsets topic lacks. Otherwise:
+ * ⛔ M3. Truncates each partition at the first commit marker that follows the survey's first pass and whose commit is
+ * not in the restored offsets topic. Otherwise:
  *
  * 1. Transaction T commits after step 2.
  * 2. In step 3, its marker is in partition `a` but not yet in `b`.

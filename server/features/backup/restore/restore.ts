@@ -2,7 +2,10 @@
  * Executes a restore plan into a data directory. The result is a new single-node cluster with all segments that are not
  * restored in place.
  *
- * ⛔ The identity is written first and last. In between it marks the restore as in progress, so no node can start.
+ * ⛔ `node.json` is written first and last. The first write marks the restore as in progress, so that no node can start
+ * on the incomplete directory.
+ *
+ * Rule 8 is defined in docs/internals/backup.md. Rule M9 is defined in docs/internals/restore.md.
  *
  * @module
  */
@@ -89,7 +92,7 @@ async function writeDirectory(
   await unfoldDownloaded(plan);
   const restoring = `${plan.backup.clusterId} ${plan.restorePoint.timeMs}`;
   const identity = newIdentity(nodeId, random);
-  const { newProducerId } = foundOtherCluster(identity, { plan, random });
+  const { newProducerId } = assignNewClusterId(identity, { plan, random });
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();
   // ⛔ Record the restore point only after the logs of any other restore point have been deleted.
@@ -130,7 +133,7 @@ async function writeDirectory(
 }
 
 /** ⛔ M9. Assigns a cluster id whose producer ids differ from the old cluster's. Returns their generator. */
-function foundOtherCluster(
+function assignNewClusterId(
   identity: Identity,
   { plan, random }: { plan: RestorePlan; random: Random },
 ): TransactionalProducerIds {

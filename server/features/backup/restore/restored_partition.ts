@@ -8,6 +8,8 @@
  * Missing data at the start of the partition is omitted. Elsewhere it becomes a *hole*: a segment without replicas.
  * Reads in a hole fail, and its offsets are never reused.
  *
+ * Rule M1 is defined in docs/internals/backup.md. Rule M8 is defined in docs/internals/restore.md.
+ *
  * @module
  */
 
@@ -111,7 +113,10 @@ export class RestoredPartition {
     return this.wanted.some(({ end, position }) => position < end);
   }
 
-  /** Turns incomplete segments into holes. The last one is salvaged, because it may span days and many objects. */
+  /**
+   * Turns incomplete segments into holes. The readable parts of the last segment are salvaged, because it may span days
+   * and many objects.
+   */
   async markHoles(): Promise<void> {
     const { logs } = this.#parts, info = this.#info, { segments } = info;
     for (const wanted of this.wanted.filter(({ end, position }) => position < end)) {
@@ -137,7 +142,10 @@ export class RestoredPartition {
     this.holes.push({ partition: this.#info.name, firstOffset, endOffset: firstOffset + count! });
   }
 
-  /** Salvages the messages after the first gap into new segments. Control records there have invalid positions. */
+  /**
+   * Salvages the messages after the first gap into new segments. Control records after the gap are dropped, because the
+   * positions that they reference are no longer valid.
+   */
   async #salvage(wanted: SegmentToRestore): Promise<void> {
     const { logs, plan } = this.#parts, info = this.#info, { segment } = wanted;
     const { endOffset, nextSegment } = this.#planned;
@@ -314,7 +322,10 @@ export class RestoredPartition {
     return await readProducers(found.log, { baseOffset: found.segment.baseOffset, nowMs: 0 });
   }
 
-  /** Returns the queue state as of the first pass. ⛔ M1. The output for each acknowledged message is then restored. */
+  /**
+   * Returns the queue state as of the survey's first pass. ⛔ M1. Partitions are restored as of the later second pass,
+   * so whatever a worker produced before it acknowledged a message is restored too.
+   */
   async #queues(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
     const { logs, plan } = this.#parts, info = this.#info, { first } = this.#planned;
     const all = [...plan.state.queues.of(info.topic.name).values()];

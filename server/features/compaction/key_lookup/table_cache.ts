@@ -1,8 +1,11 @@
 /**
  * Keeps a node's key indexes within their memory limit, with a fair share for each user.
  *
- * ⛔ V5. Eviction takes the least recently used table of the user with the most memory. A user below an equal share
- * therefore never loses a table to others, and a single user can use all the memory.
+ * A _table_ is the set of key indexes of one topic. ⛔ V5. Eviction removes the least recently used table of the user
+ * that uses the most memory. A user with less than an equal share of the memory therefore never loses a table to other
+ * users, and a user without competition can use all the memory.
+ *
+ * Rule V5 is defined in docs/internals/key-lookups.md.
  *
  * @module
  */
@@ -62,7 +65,7 @@ export class TableCache {
    * @throws {TableTooLargeError} if this table does not fit.
    * @throws {UnavailableError} if it has already been evicted for another table.
    */
-  mustGrow(table: Table, bytes: number): void {
+  recordGrowth(table: Table, bytes: number): void {
     if (table.rejection !== null) throw table.rejection.error;
     if (this.#tables.get(table.topicId) !== table) {
       throw new UnavailableError(`the key index of ${table.name} was evicted: retry`);

@@ -7,7 +7,7 @@ function setUp() {
   const ask = (user: string, name: string) => cache.acquire({ name, topicId: name }, [user]);
   const load = (user: string, name: string, bytes: number) => {
     const table = ask(user, name);
-    cache.mustGrow(table, bytes);
+    cache.recordGrowth(table, bytes);
     return table;
   };
   return { ask, cache, clock, load };
@@ -26,7 +26,7 @@ Deno.test("TableCache evicts from the user with the most memory, including for a
 Deno.test("TableCache rejects a table that exceeds its user's fair share, and retries later", async () => {
   const { ask, cache, clock, load } = setUp();
   const large = load("mallory", "large", 1000), own = load("alice", "own", 300);
-  assert.throws(() => cache.mustGrow(large, 0), /was evicted/);
+  assert.throws(() => cache.recordGrowth(large, 0), /was evicted/);
   assert.throws(() => load("mallory", "large", 900), /exceeds this user's share of .* 1000/);
   assert.equal(ask("alice", "own"), own);
   assert.equal(cache.usedBytes, 300);

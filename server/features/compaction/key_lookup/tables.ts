@@ -278,7 +278,7 @@ export class Tables {
     const { partitions } = (await routes.mustFindPartition(name, topicId)).topic;
     for (const { name: partition } of partitions.slice(indexes.length)) {
       const index = new KeyIndex(routes, { partition, topicId, seed: random.nextU32(), turns });
-      this.#cache.mustGrow(table, index.usedBytes);
+      this.#cache.recordGrowth(table, index.usedBytes);
       indexes.push(index);
     }
     await forEachConcurrently(indexes, async (index) => {
@@ -307,7 +307,7 @@ export class Tables {
       await read();
     } finally {
       table.version++;
-      this.#cache.mustGrow(table, index.usedBytes - bytesBefore);
+      this.#cache.recordGrowth(table, index.usedBytes - bytesBefore);
     }
   }
 }

@@ -2,8 +2,8 @@
  * Exclusive ownership of a log. The node that leads the open segment of an internal topic loads the state that previous
  * owners wrote, and is then the only writer. The state is as durable as any message, and the next owner reloads it.
  *
- * ⛔ The owner appends only to that segment. An append that a seal rejects is not forwarded to the next segment.
- * Otherwise a stale write could overwrite a newer one:
+ * ⛔ The owner appends only to that segment. If an append is rejected because the segment was sealed, it is not
+ * forwarded to the next segment. Otherwise a stale write could overwrite a newer one:
  *
  * 1. Node 1 has a process pause while it commits offset 100.
  * 2. Node 2 becomes the owner. The partition's next consumer commits offset 200.
@@ -60,8 +60,8 @@ export class SegmentOwner {
   }
 
   /**
-   * Runs `task` as the owner. It starts in the event loop turn in which this node is ready to append, so its checks
-   * still hold when it appends. `segment` restricts the call to one segment; `null` accepts any.
+   * Runs `task` as the owner. The task starts synchronously once this node is ready to append, so the task's checks
+   * still hold when it appends. `segment` restricts the call to one segment; `null` accepts any segment.
    *
    * @throws {NotLeaderError} if another node is the owner. The task did not run.
    */
@@ -106,8 +106,8 @@ export class SegmentOwner {
   }
 
   /**
-   * Confirms that no other node became the owner before this call, so the loaded state was current. A lease can't
-   * guarantee that, so it checks with a majority.
+   * Confirms that no other node became the owner before this call, so the loaded state was current. The leader lease
+   * can't guarantee that, so this method checks with a majority of the replicas.
    *
    * @throws {NotLeaderError}
    */

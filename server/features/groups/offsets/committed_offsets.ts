@@ -3,6 +3,8 @@
  * and available as messages (docs/internals/groups.md). Only the group coordinator writes to the topic
  * (`offset_writer.ts`), and ordinary compaction bounds its size.
  *
+ * Rule C7 is defined in docs/internals/groups.md.
+ *
  * @module
  */
 
@@ -118,7 +120,8 @@ export class CommittedOffsets {
     while (this.table.end < end) {
       const from = this.table.end;
       const isCompacted = await this.#readChunk(end);
-      // ⛔ Compaction may have removed a record in favor of one beyond `end`. That record is in a sealed segment.
+      // ⛔ Compaction may have removed a record because a newer record beyond `end` has the same key. The newer record
+      // is in a sealed segment, so read all sealed segments.
       if (isCompacted) end = Math.max(end, openSegmentOf(this.#topic!).baseOffset);
       // If a recovery has lost records, the high watermark is now below `end`.
       else if (this.table.end === from) end = await this.#findEnd();
@@ -144,7 +147,8 @@ export class CommittedOffsets {
       },
     );
     const segments = this.#topic?.segments ?? [];
-    // ⛔ Compare the next segment's number, because a segment merged by compaction has the number of its first part.
+    // ⛔ Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
+    // earlier segments, and a merged segment has the lowest of their numbers.
     const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#restart();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;
@@ -164,7 +168,8 @@ export class CommittedOffsets {
     const topic = this.#topic!;
     const isCompacted = segmentAt(topic, spec.offset).generation > 0;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
-    // ⛔ C7: reload after a long gap. Otherwise a deleted group could stay in the table, if its tombstone has expired.
+    // ⛔ C7: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
+    // table never applied, so a deleted group would stay in the table.
     if (isCompacted && routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
     else {
       // The coordinator's own appends may have advanced the table during the fetch.

@@ -1,7 +1,7 @@
 /**
- * Committed offsets, stored in the offsets topic. Any node reads them, and the group coordinator writes them. The
- * shared cursor of `GET` is separate (replication/leader/shared_cursor.ts). Uses `../coordination`, `metadata`,
- * `partitions`, `quotas` and `records`.
+ * Committed offsets, stored in the offsets topic. Any node reads them, and the group coordinator writes them. The read
+ * position of the text protocol's `GET` command is stored elsewhere (replication/leader/shared_cursor.ts). Uses
+ * `../coordination`, `metadata`, `partitions`, `quotas` and `records`.
  *
  * @module
  */

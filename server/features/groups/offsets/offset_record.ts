@@ -12,7 +12,7 @@
  * | bytes | value |
  * | ----- | ----- |
  * | 1 | flags. 1: has commit metadata; 2: committed by a transaction |
- * | 4, n | owner: the user whose memory share the group is charged to; empty if unchanged |
+ * | 4, n | owner: the user whose memory quota the group is charged to; empty if unchanged |
  * | 8 | committed offset: the offset of the next message to read |
  * | 8 | only with flag 2: see {@link OffsetCommit.storedAt} |
  * | 4 | only with flag 1: the client's leader epoch plus 1; 0 for none |
@@ -26,7 +26,7 @@
  *
  * An append with long keys is compressed (records/value_batches.ts), so the group id isn't repeated per partition.
  *
- * ⛔ K1: the key includes the topic epoch. Otherwise:
+ * ⛔ The key includes the topic epoch (rule K1 in docs/internals/groups.md). Otherwise:
  *
  * 1. Topic `t` is deleted and re-created, and its consumer commits offset 50.
  * 2. A slow node commits offset 7 for the same group and the old `t`.
@@ -75,7 +75,7 @@ export interface OffsetCommit extends OffsetRecordKey {
   readonly storedAt?: number | undefined;
 }
 
-/** A decoded record. `state` is `null` if the id was deleted. `change` is `null` if a later state includes it. */
+/** A decoded record. `state` is `null` if the id was deleted. `change` is `null` if a later state supersedes it. */
 export type OffsetRecord =
   | OffsetCommit & { readonly kind: "offset"; readonly owner: string }
   | { readonly kind: "id"; readonly name: string; readonly state: Uint8Array | null }

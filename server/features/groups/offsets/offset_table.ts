@@ -39,9 +39,9 @@ interface PartitionOffsets {
 export interface GroupOffsets {
   /** Empty if unknown. */
   owner: string;
-  /** Memory charged to the owner's share. */
+  /** Memory charged to the owner's quota. */
   bytes: number;
-  /** Sequence number of the last use, for LRU eviction. A use is a commit, written or skipped, or a state write. */
+  /** Sequence number of the last use, for LRU eviction. Commits, even redundant ones, and state writes are uses. */
   usedAt: number;
 }
 
@@ -58,19 +58,19 @@ const NO_CHANGES: readonly Uint8Array[] = [];
 export class OffsetTable {
   /** The offset of the next record to apply. */
   end = 0;
-  /** The table contains no record that was lost in the recovery of a segment before this one. */
+  /** Data loss in segments before this segment number has been checked: the table contains none of the lost records. */
   checkedSegment = 0;
   /** Keyed by {@link idOf}. The offsets of a deleted topic remain until their tombstones are applied. */
   readonly #partitions: Map<string, PartitionOffsets> = new Map();
   /** Keyed by group id. */
   readonly #names: Map<string, GroupOffsets> = new Map();
   readonly #transactionalIds: Map<string, StoredId> = new Map();
-  /** Number of uses so far. ⛔ The log offset can't replace it, because a skipped commit doesn't advance the log. */
+  /** Number of uses so far. ⛔ The log offset can't serve as this counter, because redundant commits aren't appended. */
   #uses = 0;
   /** Each owner's usage of the memory for groups. The coordinator adds the memory of its loaded groups. */
   readonly shares: Shares;
 
-  /** @param bytesMax Memory limit for all groups. Every node holds their offsets, and the coordinator their members. */
+  /** @param bytesMax Memory limit for all groups. Every node stores their offsets; the coordinator also has members. */
   constructor(bytesMax: number = shareBytes("groups")) {
     this.shares = new Shares(bytesMax);
   }
@@ -96,7 +96,7 @@ export class OffsetTable {
       });}
   }
 
-  /** Applies a change. A change without a state is obsolete: compaction removed the state in favor of a later one. */
+  /** Applies a transaction change. Ignores it if the id has no state: compaction has kept only a later state record. */
   #change(name: string, change: Uint8Array | null): void {
     const known = this.#transactionalIds.get(name);
     if (known === undefined || change === null) return;
@@ -127,7 +127,7 @@ export class OffsetTable {
     else this.#names.set(groupId, named);
   }
 
-  /** Marks the group as recently used, for a skipped commit. This affects only the coordinator's table. */
+  /** Marks the group as recently used after a redundant commit. This affects only the coordinator's table. */
   markUsed(groupId: string): void {
     this.#names.get(groupId)!.usedAt = ++this.#uses;
   }
@@ -194,7 +194,7 @@ function idOf({ topicEpoch, name }: PartitionIdentity): string {
   return `${topicEpoch} ${name}`;
 }
 
-/** Returns the memory that a committed offset uses in its owner's share. */
+/** Returns the memory that a committed offset uses, in bytes. */
 export function bytesOf(
   groupId: string,
   { commitMetadata, offset }: Pick<OffsetCommit, "commitMetadata" | "offset"> = {

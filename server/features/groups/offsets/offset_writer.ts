@@ -6,7 +6,8 @@
  * transactional offset that a later commit has replaced, or the tombstone of an offset that was committed again after
  * it was found unused. These checks include appends in flight.
  *
- * Each record is charged to its append's quota owner. The first record for a key also prepays its tombstone.
+ * Each record is charged to the storage quota of a user, the append's quota owner. The first record for a key is also
+ * charged for the tombstone that will delete it.
  *
  * @module
  */
@@ -26,7 +27,7 @@ import {
 } from "./offset_record.ts";
 import type { OffsetTable, StoredOffset } from "./offset_table.ts";
 
-/** Target number of records per append in a bulk operation. Twice as many maximum-length keys still fit into one. */
+/** Target number of records per append in a bulk operation. An append can hold twice as many maximum-length keys. */
 export const APPEND_BATCH_MESSAGES = 1000;
 /** A redundant commit is still written if the stored one is this old, in milliseconds, so the group doesn't expire. */
 export const COMMIT_RENEWAL_MS: number = 3600 * 1000;
@@ -39,7 +40,7 @@ const FRAMING_BYTES = 10;
 /** The quota owner of the coordinator's own tombstones. They were charged with the records that they delete. */
 export const PREPAID = "";
 
-/** The user whose memory share holds an offset, and the user whose storage quota pays for its records. */
+/** The user whose memory quota an offset counts toward, and the user whose storage quota pays for its records. */
 export interface Accounting {
   /** Empty if unchanged. */
   readonly owner: string;
@@ -82,7 +83,7 @@ export class OffsetWriter {
     });
   }
 
-  /** Starts an append. ⛔ Pass it to {@link append} in the same event loop turn. */
+  /** Starts an append. ⛔ Pass the result to {@link append} before the next `await`. */
   begin(quotaOwner: string): OffsetAppend {
     const { baseOffset, index } = this.#log.next;
     return new OffsetAppend(baseOffset + index, { quotaOwner, parts: this.#appendParts });
@@ -103,7 +104,7 @@ export class OffsetWriter {
     try {
       await committed;
     } catch (error) {
-      // An append with an unknown outcome stays in the list, because it is committed if a later one is.
+      // An append with an unknown outcome stays in the list, because a later successful append implies its commit.
       if (isRejection(error) && unapplied.includes(append)) {
         unapplied.splice(unapplied.indexOf(append), 1);
       }
@@ -144,7 +145,7 @@ export class OffsetWriter {
     return isSkipped ? this.#log.confirm() : this.append(append);
   }
 
-  /** Records that a transaction adds offsets for the group at `storedAt`. ⛔ Call it in the turn of that append. */
+  /** Records that a transaction adds offsets for the group at `storedAt`. ⛔ Call it synchronously with that append. */
   addPendingOffsets(group: string, storedAt: number): void {
     if (this.#pendingAt.size < PENDING_GROUPS_MAX) this.#pendingAt.set(group, storedAt);
     else this.#resetPending(storedAt + 1);
@@ -240,7 +241,7 @@ export class OffsetAppend {
     return stored;
   }
 
-  /** Adds a commit. `owner` is the user whose memory share the group is charged to. */
+  /** Adds a commit. `owner` is the user whose memory quota the group is charged to. */
   commit({ groupId, commitMetadata, offset, partition }: OffsetCommit, owner: string = ""): void {
     const entry = {
       kind: "offset",

@@ -60,7 +60,7 @@ const WILDCARD = "*";
 const USER_PREFIX = "User:";
 
 /** Kafka's wildcard and anonymous principals. Walrus treats them as the same principal. */
-const EVERYBODY: readonly string[] = [WILDCARD, "ANONYMOUS"];
+const WILDCARD_PRINCIPALS: readonly string[] = [WILDCARD, "ANONYMOUS"];
 
 const ENTRY = {
   principal: "string",
@@ -172,7 +172,9 @@ function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[
   }
   const resource = keyOf(RESOURCE, resourceType);
   if (resource === null) {
-    throw invalidRequest("unsupported resource type: use Topic, Group, TransactionalId or Cluster");
+    throw invalidRequest(
+      `unsupported resource type ${resourceType}: use Topic, Group, TransactionalId or Cluster`,
+    );
   }
   if (CONFIG_OPERATIONS.includes(code)) {
     throw invalidRequest(
@@ -183,7 +185,7 @@ function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[
   const operation = isIdempotentWrite ? "write" : keyOf(OPERATION, code);
   if (operation === null && code !== ALL_OPERATIONS) {
     throw invalidRequest(
-      "unsupported operation: use Read, Write, Create, Delete, Alter, Describe or All",
+      `unsupported operation ${code}: use Read, Write, Create, Delete, Alter, Describe or All`,
     );
   }
   const pattern = patternFor(resource, creation);
@@ -201,7 +203,7 @@ function patternFor(
   }
   if (type === PATTERN.prefixed) return { name, isPrefix: true };
   if (type !== PATTERN.literal) {
-    throw invalidRequest("the pattern type must be literal or prefixed");
+    throw invalidRequest(`unsupported pattern type ${type}: use LITERAL or PREFIXED`);
   }
   return name === WILDCARD ? { name: "", isPrefix: true } : { name, isPrefix: false };
 }
@@ -211,7 +213,7 @@ function userOf(principal: string): string {
     throw invalidRequest(`invalid principal "${principal}": expected ${USER_PREFIX}<name>`);
   }
   const name = principal.slice(USER_PREFIX.length);
-  return EVERYBODY.includes(name) ? ANONYMOUS : name;
+  return WILDCARD_PRINCIPALS.includes(name) ? ANONYMOUS : name;
 }
 
 /** Returns the ACLs that match the filter. A full set of operations on a resource becomes one `All` ACL. */

@@ -114,14 +114,14 @@ Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
     { operation: 13 },
   );
   const reasons = [
-    /deny/,
-    /every host/,
-    /rights are for/,
-    /Alter changes/,
+    /Deny ACLs are not supported/,
+    /host-specific ACLs are not supported/,
+    /unsupported resource type/,
+    /use Describe or Alter/,
     /principal/,
     /kafka-cluster/,
   ];
-  reasons.push(/operations are/);
+  reasons.push(/unsupported operation/);
   for (const [i, reason] of reasons.entries()) assert.match(errors[i]!, reason);
   assert.deepEqual(await users.list(), []);
 });

@@ -135,7 +135,7 @@ function changedValue(
   if (configOperation === OPERATION.set) return value;
   const present = settings.find(({ setting }) => setting.name === name);
   if (present?.setting.type.name !== "list") {
-    throw new KafkaError("INVALID_CONFIG", "APPEND and SUBTRACT apply only to list settings");
+    throw new KafkaError("INVALID_CONFIG", `cannot APPEND to or SUBTRACT from ${name}: not a list`);
   }
   const tokens = value.split(",");
   const others = present.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));

@@ -70,14 +70,14 @@ export interface Call {
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number;
   /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */
-  takesParts(): boolean;
+  supportsVectoredWrites(): boolean;
   /** Records the client's software name. */
   setLibrary(name: string): void;
   /** Waits for new data or the timeout. The session cancels the wait on disconnect or shutdown. */
   wait(dataWait: DataWait): Promise<void>;
   /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */
   holdBack(until: Promise<void>): void;
-  /** Hands over the memory accounting of a request that may wait for other clients. */
+  /** Lets the coordinator take over the memory accounting of a request that waits for other members (JoinGroup). */
   held(): HeldRequest;
   /** Whether the node is shutting down. If so, requests don't wait. */
   isFinishing(): boolean;

@@ -20,9 +20,12 @@ Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeCl
     const { entries } = await client.ask("AlterClientQuotas", 1, { entries: [{ entity, ops }] });
     return entries[0]?.errorMessage;
   };
-  assert.match(await alter("client-id", "consumer_byte_rate") ?? "", /only users/);
-  assert.match(await alter("user", "request_percentage") ?? "", /the limits are/);
-  assert.match(await alter("user", "consumer_byte_rate", "eve") ?? "", /no user eve/);
+  assert.match(await alter("client-id", "consumer_byte_rate") ?? "", /only for named users/);
+  assert.match(
+    await alter("user", "request_percentage") ?? "",
+    /unsupported quota request_percentage: use/,
+  );
+  assert.match(await alter("user", "consumer_byte_rate", "eve") ?? "", /user eve not found/);
   assert.equal(await alter("user", "consumer_byte_rate"), null);
   const [alice] = await users.list();
   assert.deepEqual(alice?.quota, {

@@ -6,7 +6,7 @@
 
 import type { Assignments } from "../../../metadata/mod.ts";
 import { api, type Call, mapAll, outcomeOf } from "./api.ts";
-import { invalidAssignmentError, mustBeAssignable } from "./create_topics.ts";
+import { invalidAssignmentError, validateAssignments } from "./create_topics.ts";
 
 /** All versions have the same fields. */
 export const createPartitions = api({
@@ -35,22 +35,22 @@ export const createPartitions = api({
     name,
     ...await outcomeOf(async () => {
       const assigned = assignments?.length ? assignments.map((each) => each.brokerIds) : undefined;
-      if (assigned !== undefined) await mustFit(assigned, { name, count, call });
+      if (assigned !== undefined) await validateNewAssignments(assigned, { name, count, call });
       await call.broker.addPartitions(name, count, { assigned, validateOnly });
     }),
   })),
 }));
 
-async function mustFit(
+async function validateNewAssignments(
   assigned: Assignments,
   { call, count, name }: { name: string; count: number; call: Call },
 ): Promise<void> {
   const topic = await call.broker.describeTopic(name);
-  // The broker reports these errors.
+  // `addPartitions` reports an unknown topic, and a count that doesn't increase.
   if (topic === null || count <= topic.partitions.length) return;
   const added = count - topic.partitions.length;
   if (assigned.length !== added) {
     throw invalidAssignmentError(`it lists ${assigned.length} partitions, but ${added} are added`);
   }
-  mustBeAssignable(assigned, { replicas: topic.replicationFactor, call });
+  validateAssignments(assigned, { replicas: topic.replicationFactor, call });
 }

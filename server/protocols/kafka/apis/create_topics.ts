@@ -83,7 +83,7 @@ async function create(
   const assigned = assignments.length > 0 ? inOrder(assignments) : undefined;
   const replicas = assigned?.[0]?.length ?? replicationFactor;
   const partitions = assigned?.length ?? numPartitions;
-  if (assigned !== undefined) mustBeAssignable(assigned, { replicas, call });
+  if (assigned !== undefined) validateAssignments(assigned, { replicas, call });
   const settings = parseSettings(TOPIC_SETTINGS, configs.map(({ name, value }) => [name, value]));
   const spec = {
     ...assigned && { assigned },
@@ -106,7 +106,7 @@ function inOrder(assignments: Decoded<typeof NEW_TOPIC>["assignments"]): Assignm
 }
 
 /** @throws {KafkaError} unless each partition is assigned to `replicas` distinct live nodes. */
-export function mustBeAssignable(
+export function validateAssignments(
   assigned: Assignments,
   { call: { broker, listener }, replicas }: { replicas: number; call: Call },
 ): void {

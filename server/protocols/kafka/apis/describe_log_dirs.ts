@@ -6,7 +6,7 @@
 
 import { parsePartitionName } from "../../../metadata/mod.ts";
 import { api, NO_ERROR } from "./api.ts";
-import { shownName } from "./names.ts";
+import { kafkaTopicName } from "./names.ts";
 
 /** The name of the only log directory. The real path is not disclosed. */
 const LOG_DIR = "data";
@@ -44,7 +44,7 @@ export const describeLogDirs = api({
   const sizes = Array.from(broker.storedBytes(), ([partition, partitionSize]) => {
     const { index: partitionIndex, topic } = parsePartitionName(partition);
     return {
-      name: shownName(topic),
+      name: kafkaTopicName(topic),
       partitionIndex,
       partitionSize,
       offsetLag: 0,

@@ -49,14 +49,14 @@ const RETRY_AFTER_LOOKUP: Codes = {
 };
 
 /** Codes for local storage errors. Another replica may have the records or free space. */
-const ON_THIS_DISK: Codes = {
+const STORAGE_ERROR_CODES: Codes = {
   ...RETRY_AFTER_LOOKUP,
   produce: "KAFKA_STORAGE_ERROR",
   read: "KAFKA_STORAGE_ERROR",
 };
 
 /** Transient errors. ⛔ They must map to retriable codes, because an application may exit on any other error. */
-const PASSING = {
+const TRANSIENT_ERRORS = {
   notLeader: RETRY_AFTER_LOOKUP,
   segmentClosed: RETRY_AFTER_LOOKUP,
   unavailable: RETRY_AFTER_LOOKUP,
@@ -67,13 +67,13 @@ const PASSING = {
     produce: "REQUEST_TIMED_OUT",
     change: "REQUEST_TIMED_OUT",
   },
-  corrupt: ON_THIS_DISK,
-  diskFull: ON_THIS_DISK,
-  storageFailed: ON_THIS_DISK,
+  corrupt: STORAGE_ERROR_CODES,
+  diskFull: STORAGE_ERROR_CODES,
+  storageFailed: STORAGE_ERROR_CODES,
 } as const satisfies Partial<Record<ErrorCode, Codes>>;
 
 /** Errors that have the same code in every category. */
-const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName>> = {
+const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERRORS>, ErrorName>> = {
   refused: "INVALID_REQUEST",
   internal: "UNKNOWN_SERVER_ERROR",
   // Producers and consumers retry for a while, because another client may create the topic.
@@ -192,8 +192,8 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
 
 /** Returns the name of the Kafka error for a broker error code. */
 export function errorNameOf(code: ErrorCode, side: Side): ErrorName {
-  return code in PASSING
-    ? PASSING[code as keyof typeof PASSING][side]
+  return code in TRANSIENT_ERRORS
+    ? TRANSIENT_ERRORS[code as keyof typeof TRANSIENT_ERRORS][side]
     : FINAL[code as keyof typeof FINAL];
 }
 

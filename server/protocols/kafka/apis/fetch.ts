@@ -31,9 +31,9 @@ import {
   type FetchedMessages,
   type Isolation,
   longPoll,
-  type Look,
   mayKeepBuffer,
   orArrival,
+  type PollResult,
   type ZoneFetch,
 } from "../../../partitions/mod.ts";
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
@@ -50,11 +50,11 @@ const SMALL_RESPONSE_BYTES = 16 * 1024;
 const DELAY_MS_MAX = 5000;
 /** Upper bound of a request's `maxWaitMs`. */
 const WAIT_MS_MAX = 60_000;
-/** Minimum result size that keeps its read buffer, which exceeds 1 MiB. Smaller results are copied, in bytes. */
+/** Minimum size of a result that is sent directly from its read buffer, in bytes. Smaller results are copied out. */
 const OWN_BUFFER_BYTES_MIN = 128 * 1024;
 
 /** Number of idle partitions that are checked between two opportunities to yield. */
-const QUICK_PARTITIONS = 16;
+const PARTITIONS_PER_YIELD_CHECK = 16;
 /**
  * Maximum number of consecutive reads that return only aborted batches. After that, one is sent to the client, which
  * would time out if gigabytes were skipped.
@@ -190,7 +190,7 @@ interface UnconfirmedEnd {
 }
 
 /** One pass over all partitions of a request. It owns the read buffers until `release`. */
-class FetchRound implements Look {
+class FetchRound implements PollResult {
   readonly responses: TopicResult[] = [];
   /** Total size of the batches read. */
   bytes = 0;
@@ -310,7 +310,7 @@ class FetchRound implements Look {
         const nothing = this.#emptyResultOf(name, partition);
         results.push(nothing ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
-        const isLarge = ++steps % QUICK_PARTITIONS === 0 || nothing === null;
+        const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || nothing === null;
         if (isLarge && turns.isTimeUp) await turns.nextAfter(steps);
       }
       this.responses.push({ topic, partitions: results });
@@ -413,7 +413,8 @@ class FetchRound implements Look {
     const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
     const bytesMin = offset - requestedOffset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
     const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
-    // ⛔ After skipping aborted batches, block on the bucket. The next round would restart before them and could livelock.
+    // ⛔ After skipping aborted batches, wait for bucket reads here. The next round would restart at the fetch offset
+    // and skip the same batches, which could livelock.
     const isNonBlocking = abortedReads === 0, isZoneLocal = this.#zone?.isLocal ?? false;
     const all = { offset, count, maxBytes, isNonBlocking, isZoneLocal, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
@@ -437,10 +438,10 @@ class FetchRound implements Look {
     const stored = { bytes: found.bytes, firstOffset };
     const { aborted, isHidden, ...sent } = isOffsets
       ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
-      : kafkaRecordsOf(stored, leaderEpoch, { allowsSlices: this.#call.takesParts() });
+      : kafkaRecordsOf(stored, leaderEpoch, { allowsSlices: this.#call.supportsVectoredWrites() });
     let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
-    // ⛔ Skip aborted batches even at the local LSO. The leader may have a later LSO, with the marker below it.
+    // ⛔ Skip aborted batches even if they end at the local LSO. The leader's LSO may already be past the abort marker.
     const isPassed = isHidden
       ? abortedReads < ABORTED_READS_MAX
       : records.length === 0 && offset < next && next < visibleEnd;

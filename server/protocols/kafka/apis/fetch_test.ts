@@ -29,7 +29,10 @@ function inLargeBuffer(kind: "text" | "batch", count = 1): Uint8Array {
 }
 
 /** Handles a Fetch for `maxBytes` from a partition whose read returns the given result. */
-async function response(found: FetchedMessages, { maxBytes = 50_000, takesParts = false } = {}) {
+async function response(
+  found: FetchedMessages,
+  { maxBytes = 50_000, supportsVectoredWrites = false } = {},
+) {
   const clock = new RealClock();
   const budgets = testBudgets(clock, { responses: new BufferBudget(maxBytes) });
   const releases: (() => void)[] = [];
@@ -42,7 +45,7 @@ async function response(found: FetchedMessages, { maxBytes = 50_000, takesParts 
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
     isFinishing: () => false,
-    takesParts: () => takesParts,
+    supportsVectoredWrites: () => supportsVectoredWrites,
     large: new LargeMessages(budgets.largeMessages, idleConnection()),
     onSent: (release: () => void) => releases.push(release),
   });
@@ -77,11 +80,14 @@ Deno.test("Fetch doesn't pin a large buffer for a few messages that the client m
 });
 
 Deno.test("Fetch holds the buffer of large batches until they are sent, including as slices", async () => {
-  for (const takesParts of [false, true]) {
+  for (const supportsVectoredWrites of [false, true]) {
     let held = 1;
     const found = { bytes: inLargeBuffer("batch", 4), count: 4, release: () => held-- };
-    const { records, send } = await response(found, { maxBytes: 1_000_000, takesParts });
-    assert.deepEqual([records.length, held], [takesParts ? 4 : 1, 1]);
+    const { records, send } = await response(found, {
+      maxBytes: 1_000_000,
+      supportsVectoredWrites,
+    });
+    assert.deepEqual([records.length, held], [supportsVectoredWrites ? 4 : 1, 1]);
     assert.ok(records.every(({ buffer }) => buffer === found.bytes.buffer));
     send();
     assert.equal(held, 0);

@@ -99,7 +99,7 @@ export const metadata = api({
   const mayCreate = () => allowAutoTopicCreation && created++ < CREATED_MAX;
   const isAll = topics === null || (version === 0 && topics.length === 0);
   const described = isAll
-    ? await mapAll(allTopics(broker), budgets.turns, (topic) => ledResult(broker, topic))
+    ? await mapAll(allTopics(broker), budgets.turns, (topic) => resultWithLeaders(broker, topic))
     : await mapDistinct(
       topics,
       budgets.turns,
@@ -184,7 +184,7 @@ export async function resultFor(
       ? await findTopicById(broker, topicId)
       : await findTopic(broker, name) ??
         (mayCreate() ? await findTopic(broker, name, { create: true }) : null);
-    if (topic !== null) return await ledResult(broker, topic);
+    if (topic !== null) return await resultWithLeaders(broker, topic);
     const code = isById ? "UNKNOWN_TOPIC_ID" : "UNKNOWN_TOPIC_OR_PARTITION";
     return { ...missing, errorCode: ERROR_CODES[code] };
   } catch (error) {
@@ -193,11 +193,11 @@ export async function resultFor(
 }
 
 /** Waits briefly for missing leaders, because a client's backoff after an error is much longer. */
-async function ledResult(broker: Broker, topic: TopicDescription): Promise<TopicResult> {
-  const isLedLocally = isInternalTopic(topic.name) ||
+async function resultWithLeaders(broker: Broker, topic: TopicDescription): Promise<TopicResult> {
+  const hasAllLeaders = isInternalTopic(topic.name) ||
     topic.partitions.every(({ leader }) => leader !== null);
   return topicResult(
-    isLedLocally ? topic : await broker.awaitLeaders(topic.name).catch(() => null) ?? topic,
+    hasAllLeaders ? topic : await broker.awaitLeaders(topic.name).catch(() => null) ?? topic,
   );
 }
 

@@ -5,7 +5,7 @@
  */
 
 import {
-  isNameForAll,
+  isValidInAllProtocols,
   KAFKA_OFFSETS_TOPIC as OFFSETS_TOPIC,
   type TopicDescription,
 } from "../../../broker/mod.ts";
@@ -26,7 +26,7 @@ export function hasId({ topicId }: { readonly topicId: string }): boolean {
 }
 
 /** Whether the topic name is valid for Kafka clients. */
-export const isKafkaTopicName = isNameForAll;
+export const isKafkaTopicName = isValidInAllProtocols;
 
 /** Describes a topic by its Kafka name. Returns `null` if it doesn't exist. */
 export async function findTopic(
@@ -35,7 +35,7 @@ export async function findTopic(
   options: { create?: boolean } = {},
 ): Promise<TopicDescription | null> {
   if (name !== OFFSETS_TOPIC) return await broker.describeTopic(name, options);
-  // The first coordinator lookup creates the offsets topic. Burrow exits if it starts earlier and finds no such topic.
+  // A coordinator lookup creates the offsets topic. Create it here too, because Burrow exits if the topic is missing.
   if (options.create) await broker.groups.coordinator();
   return offsetsTopic(broker)[0] ?? null;
 }
@@ -46,7 +46,7 @@ export function allTopics(broker: Broker): readonly TopicDescription[] {
 }
 
 /** Returns a topic's Kafka name, which differs from the internal name for the offsets topic. */
-export function shownName(topic: string): string {
+export function kafkaTopicName(topic: string): string {
   return isInternal(topic) ? OFFSETS_TOPIC : topic;
 }
 
@@ -83,7 +83,7 @@ export function readablePartitionOf(topic: string, index: number): string {
 }
 
 /** Maximum number of cached partition names. Higher indexes are not cached. */
-const REMEMBERED_PARTITIONS_MAX = 256;
+const CACHED_PARTITION_NAMES_MAX = 256;
 
 /** Caches the partition names of the most recent topic, because a producer writes to the same ones repeatedly. */
 export class PartitionNames {
@@ -92,7 +92,7 @@ export class PartitionNames {
 
   /** Like {@link partitionOf}. */
   of(topic: string, index: number): string {
-    if (index >= REMEMBERED_PARTITIONS_MAX) return partitionOf(topic, index);
+    if (index >= CACHED_PARTITION_NAMES_MAX) return partitionOf(topic, index);
     if (topic !== this.#topic) this.#names.length = 0;
     this.#topic = topic;
     return this.#names[index] ??= partitionOf(topic, index);

@@ -94,7 +94,8 @@ export const produce = api(PRODUCE, (request, call) => {
     ? undefined
     : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
   const shared = { acks, call, write };
-  // Keep waiting partitions out of the request and out of array literals. See `world/short_lived.ts`.
+  // Pending appends must not be referenced from the request or from array literals, or the garbage collector would
+  // retain them longer. See `world/short_lived.ts`.
   const names = topicData.map(({ name }) => name);
   const topics = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => new ProducedPartition(name, data, shared))
@@ -181,14 +182,16 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
         throw new KafkaError("INVALID_REQUIRED_ACKS", `invalid acks ${acks}: expected 0, 1 or all`);
       }
       if (omittedBytes !== undefined) {
-        mustFit(omittedBytes, call.parts);
+        validateBatchSize(omittedBytes, call.parts);
         call.onSent(call.appends().postpone(partitionOf(this.#topic, this.index)));
-        throw new UnavailableError("batch skipped because the request is too large: retry");
+        throw new UnavailableError(
+          "batch not appended because other batches filled the request size limit: resend it in another request",
+        );
       }
       const batch = records ?? new Uint8Array(0);
       checkBatch(batch, call.parts);
       const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
-      // Read it now, because the partition's state is no longer in the CPU cache when the append completes.
+      // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
     } catch (error) {
@@ -232,7 +235,7 @@ export function isStored({ responses }: ProduceResponse): boolean {
 export function errorResult(index: number, error: unknown): PartitionResult {
   const fields = errorFields(error, "produce");
   const isRecord = fields.errorCode === ERROR_CODES.INVALID_RECORD;
-  const messages = isRecord && error instanceof RecordBatchError ? error.messages : [];
+  const messages = isRecord && error instanceof RecordBatchError ? error.recordIndexes : [];
   const recordErrors = messages.map((batchIndex) => (
     { batchIndex, batchIndexErrorMessage: fields.errorMessage }
   ));
@@ -241,11 +244,11 @@ export function errorResult(index: number, error: unknown): PartitionResult {
 
 /** Rejects a corrupt or oversized batch. */
 export function checkBatch(batch: Uint8Array, parts: KafkaParts): void {
-  mustFit(batch.length, parts);
+  validateBatchSize(batch.length, parts);
   checkProducedBatch(batch, parts.crc32c);
 }
 
-function mustFit(lengthBytes: number, parts: KafkaParts): void {
+function validateBatchSize(lengthBytes: number, parts: KafkaParts): void {
   const limitBytes = batchBytesMax(parts);
   if (lengthBytes <= limitBytes) return;
   const message = `batch of ${lengthBytes} bytes exceeds the limit of ${limitBytes} bytes`;

@@ -76,7 +76,7 @@ Deno.test("An invalid password gets an error response, and the connection is clo
   ];
   for (const { errorCode, errorMessage } of rejections) {
     assert.equal(errorCode, ERROR_CODES.SASL_AUTHENTICATION_FAILED);
-    assert.match(errorMessage!, /wrong password/);
+    assert.match(errorMessage!, /invalid username or password/);
   }
   await Promise.all([plain.ended, scram.ended]);
 });
@@ -120,7 +120,7 @@ Deno.test("An unauthenticated client is denied each requested topic and all othe
   assert.equal(brokers.length, 1);
   assert.equal(topics[0]?.errorCode, ERROR_CODES.TOPIC_AUTHORIZATION_FAILED);
   await assert.rejects(topicsOf(client));
-  await assert.rejects(client.ended, /hasn't logged in: set its SASL user/);
+  await assert.rejects(client.ended, /unauthenticated request for all topics: configure SASL/);
   const created = await connect().ask("CreateTopics", 7, {
     topics: [{ name: "u", numPartitions: 1, replicationFactor: 1 }],
   });

@@ -108,7 +108,7 @@ export const shareFetch = api({
       session.add(topicId, partitions.map(({ partitionIndex }) => partitionIndex));
     }
     for (const { partitions, topicId } of forgottenTopicsData) session.remove(topicId, partitions);
-    if (session.size > sizeBefore) call.shareSessions().mustHaveCapacityFor(session);
+    if (session.size > sizeBefore) call.shareSessions().requireCapacityFor(session);
     const results = new PartitionResults();
     // Read the next records while the acknowledgements are being persisted.
     const acknowledged = acknowledgeAll(request, { results, call, session });
@@ -234,7 +234,7 @@ async function acknowledgeAll(
         .catch((error) => errorCodeOf(error) === "unknownQueue" ? [false] : Promise.reject(error));
       if (isDone) return;
       const text =
-        "the acquisition lock expired; the record was redelivered, acknowledged or archived";
+        `the member no longer holds the acquisition lock on an acknowledged record of ${topic}/${partition}`;
       throw new KafkaError("INVALID_RECORD_STATE", text);
     }, "read");
   });
@@ -253,7 +253,7 @@ function acknowledgementsOf(
       (types.length === 1 || types.length === length) && types.every((type) => type in ACTIONS);
     if (!isValid) {
       const text =
-        `the acknowledgement batch at offset ${firstOffset} is out of order or has invalid types`;
+        `invalid offset range or acknowledge types in the acknowledgement batch ${firstOffset} to ${lastOffset}`;
       throw new KafkaError("INVALID_REQUEST", text);
     }
     for (let index = 0; index < types.length; index++) {
@@ -282,7 +282,7 @@ async function take(
   if (maxRecords <= 0 || maxBytes <= 0 || known.length === 0) return;
   const delayMs = call.delayMs(0);
   if (delayMs > 0) return await delay(call, Math.min(delayMs, THROTTLED_WAIT_MS));
-  // If no topic remains, the take request still waits. Otherwise the member would poll in a tight loop.
+  // Call `take` even if no topic remains, because it long-polls. Otherwise the member would fetch in a tight loop.
   const topics = known.filter((topic) => mayTakeFrom(topic, context));
   const { responses } = call.budgets;
   const disconnected = new AbortController();

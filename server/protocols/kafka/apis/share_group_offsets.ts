@@ -18,7 +18,7 @@ import {
   outcomeOf,
 } from "./api.ts";
 import { isKafkaTopicName, NO_TOPIC_ID } from "./names.ts";
-import { mustBeEmpty, mustFindShareGroup } from "./share_groups.ts";
+import { requireEmptyGroup, requireShareGroup } from "./share_groups.ts";
 
 const RESULT = {
   errorCode: "int16",
@@ -87,7 +87,7 @@ async function offsetsOf(
     "read",
   );
   return await mapDistinct(topics, budgets.turns, nameOf, async ({ partitions, topicName }) => {
-    const topic = await mustFindTopic(broker, topicName).catch(() => null);
+    const topic = await requireTopic(broker, topicName).catch(() => null);
     const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
     const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];
     return {
@@ -133,10 +133,10 @@ export const alterShareGroupOffsets = api({
   },
 }, ({ groupId: queue, topics }, { broker, budgets: { turns } }) =>
   outcomeOf(async () => {
-    await mustBeEmpty(broker, queue);
+    await requireEmptyGroup(broker, queue);
     const responses = await mapAll(topics, turns, async ({ partitions, topicName: topic }) => {
       const { topicId = NO_TOPIC_ID, ...created } = await outcomeOf(async () => {
-        const { topicId } = await mustFindTopic(broker, topic);
+        const { topicId } = await requireTopic(broker, topic);
         await broker.queues.create({ queue, topic }, { isShareGroup: true });
         return { topicId };
       }, "group");
@@ -170,12 +170,12 @@ export const deleteShareGroupOffsets = api({
   },
 }, ({ groupId: queue, topics }, { broker, budgets }) =>
   outcomeOf(async () => {
-    await mustBeEmpty(broker, queue);
-    await mustFindShareGroup(broker, queue);
+    await requireEmptyGroup(broker, queue);
+    await requireShareGroup(broker, queue);
     const responses = await mapAll(topics, budgets.turns, async ({ topicName }) => ({
       topicName,
       ...await outcomeOf(async () => {
-        const { topicId } = await mustFindTopic(broker, topicName);
+        const { topicId } = await requireTopic(broker, topicName);
         await broker.queues.delete({ queue, topic: topicName }, {
           withSettings: false,
           mayRejoin: true,
@@ -186,7 +186,7 @@ export const deleteShareGroupOffsets = api({
     return { responses };
   }, "group"));
 
-async function mustFindTopic(broker: Broker, name: string) {
+async function requireTopic(broker: Broker, name: string) {
   const topic = isKafkaTopicName(name) ? await broker.describeTopic(name) : null;
   if (topic === null) throw new UnknownTopicError(name);
   return topic;

@@ -104,7 +104,7 @@ export const shareGroupDescribe = api({
   },
 }, (request, call) =>
   describeEachGroup(request, call, async (groupId) => {
-    const { epoch, members, state } = await mustFindShareGroup(call.broker, groupId);
+    const { epoch, members, state } = await requireShareGroup(call.broker, groupId);
     return {
       groupState: GROUP_STATES[state],
       assignorName: "simple",
@@ -122,7 +122,7 @@ export const shareGroupDescribe = api({
   }));
 
 /** Describes a share group. @throws {GroupError} if no share group or queue has this id. */
-export async function mustFindShareGroup(broker: Broker, groupId: string): Promise<DescribedShare> {
+export async function requireShareGroup(broker: Broker, groupId: string): Promise<DescribedShare> {
   const group = await broker.describeGroup(groupId);
   if (group?.kind === "share") return group;
   const queues = await broker.queues.list({ queue: groupId });
@@ -131,7 +131,7 @@ export async function mustFindShareGroup(broker: Broker, groupId: string): Promi
 }
 
 /** @throws {GroupError} if the share group has members. */
-export async function mustBeEmpty(broker: Broker, groupId: string): Promise<void> {
+export async function requireEmptyGroup(broker: Broker, groupId: string): Promise<void> {
   const group = await broker.describeGroup(groupId);
   if (group?.kind !== "share") return;
   throw new GroupError("notEmpty", notEmptyMessage(membersReport(groupId, group)));

@@ -18,7 +18,7 @@ const PARTITIONS_MAX = 2_000_000;
 const TOPIC_PARTITIONS = 20;
 /** Memory used by one partition in a session, in bytes. */
 const PARTITION_BYTES = 24;
-/** Larger sessions may grow only while the node is under half its limit, so that a few sessions cannot exhaust it. */
+/** A session above this size may grow only while the node is below half of {@link PARTITIONS_MAX}, in partitions. */
 const SMALL_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
 /** Maximum length of a member id. Kafka clients generate at most 36 characters. */
 const MEMBER_CHARS_MAX = 255;
@@ -74,7 +74,10 @@ export class ShareSession {
     this.#held.set(topic, (this.#held.get(topic) ?? new Set<number>()).add(index));
   }
 
-  /** Releases all acquired records. Never throws: on failure, the leases expire. `isGraceful`: no crash is suspected. */
+  /**
+   * Releases all acquired records. It never throws: if a release fails, the acquisition lock expires instead.
+   * `isGraceful` specifies that the member closed the session and didn't crash.
+   */
   async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
     await Promise.allSettled(
@@ -102,7 +105,7 @@ export class ShareSessions {
     this.#all = all;
   }
 
-  /** Memory used by the sessions, in bytes. It counts toward the memory share `connections`. */
+  /** Memory used by the sessions, in bytes. It counts toward the `connections` memory budget. */
   get sizeBytes(): number {
     let partitions = 0;
     for (const key of this.#own) partitions += this.#all.get(key)!.session.size;
@@ -118,8 +121,10 @@ export class ShareSessions {
     { groupId, memberId, shareSessionEpoch: epoch }: SessionRequest,
     broker: Broker,
   ): ShareSession {
-    if (!groupId || !memberId || memberId.length > MEMBER_CHARS_MAX) {
-      throw new KafkaError("INVALID_REQUEST", "the group id or member id is missing or invalid");
+    if (!groupId) throw new KafkaError("INVALID_REQUEST", "the group id must not be empty");
+    if (!memberId || memberId.length > MEMBER_CHARS_MAX) {
+      const text = `the member id must have 1 to ${MEMBER_CHARS_MAX} characters`;
+      throw new KafkaError("INVALID_REQUEST", text);
     }
     // ⛔ Sessions are keyed by user. Otherwise a client could close another user's session and use up delivery attempts.
     const user = broker.queues.workerOf(groupId);
@@ -149,7 +154,7 @@ export class ShareSessions {
   }
 
   /** Checks the partition limit after a session has grown. @throws {KafkaError} The member must reopen the session. */
-  mustHaveCapacityFor(session: ShareSession): void {
+  requireCapacityFor(session: ShareSession): void {
     if (session.size <= SMALL_PARTITIONS) return;
     const all = this.#all.values().reduce((sum, known) => sum + known.session.size, 0);
     if (all <= PARTITIONS_MAX / 2) return;
@@ -157,7 +162,7 @@ export class ShareSessions {
     session.epoch = INITIAL_EPOCH;
     throw new KafkaError(
       "SHARE_SESSION_LIMIT_REACHED",
-      "the node has reached its limit of partitions in share sessions",
+      `the share sessions on this node exceed the limit of ${PARTITIONS_MAX / 2} partitions`,
     );
   }
 
@@ -171,7 +176,7 @@ export class ShareSessions {
     const shares = new Shares(SHARE_SESSIONS_MAX);
     for (const known of this.#all.values()) shares.add(known.user, 1);
     if (user !== "" && shares.capacityFor(user) <= 0) {
-      const text = `user ${user} has reached its fair share of ${
+      const text = `user ${user} has reached its limit of ${
         shares.usedBy(user)
       } share sessions on this node`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);

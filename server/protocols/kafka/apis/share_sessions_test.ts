@@ -30,7 +30,7 @@ Deno.test("ShareSessions enforces limits per connection and per node, and a fair
   const connect = () => new ShareSessions(all);
   const [first, rejection] = openAll("greedy", connect);
   assert.deepEqual([first, openAll("next", connect)[0]], [1333, 444]);
-  assert.match(rejection, /greedy has reached its fair share of 1333 share sessions/);
+  assert.match(rejection, /greedy has reached its limit of 1333 share sessions/);
   assert.match(openAll("", connect)[1], /limit reached: 2000 per node/);
   assert.equal(all.size, SHARE_SESSIONS_MAX);
 });

@@ -5,7 +5,7 @@
  * - `schema.ts` defines the schemas, which list a message's fields and versions. TypeScript types are derived from them.
  * - `fields.ts` encodes and decodes any schema, using the primitive types in `wire.ts`.
  *
- * For any input, decoding returns a message or throws a typed error, and uses bounded memory.
+ * Decoding uses bounded memory and throws only typed errors, even on malformed input.
  *
  * Uses `world/` and `common/`.
  *

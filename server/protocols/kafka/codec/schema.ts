@@ -77,7 +77,10 @@ export interface ApiSchema {
    * the same data, or a transaction would time out. The data that they store is still throttled (auth/call_costs.ts).
    */
   readonly isNeverDelayed?: true;
-  /** Qualifies `isNeverDelayed`: the response grows with the cluster, so a separate limit applies to users over quota. */
+  /**
+   * Marks an `isNeverDelayed` API whose response grows with the cluster, such as Metadata. Users over quota get a
+   * separate rate limit for these APIs.
+   */
   readonly isLookup?: true;
   /** Sends the response before the event loop turn ends, so the client can proceed while the node serves others. */
   readonly isPrompt?: true;
