@@ -131,8 +131,7 @@ export class Services {
   private constructor(parts: ServicesParts, fences: Fences, bucketCode: BucketCode | undefined) {
     this.#parts = parts;
     this.#fences = fences;
-    const { config, events, jobs, logger, machine, memory, peers, raft, self, store, world } =
-      parts;
+    const { config, jobs, logger, machine, memory, peers, raft, self, store, world } = parts;
     const { id: nodeId, nodeEpoch } = self, { random, crc32c = crc32cByTables } = world;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
     const metadata = this.#metadata = new Metadata({ ...parts, clock });

@@ -72,7 +72,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
 
 const NUMBER_COLUMNS: readonly Column<QueueDetails>[] = [
   ["Available", ({ waiting }) => count(waiting), "number"],
-  ["In flight", ({ leaseWarning }) => count(leaseWarning), "number"],
+  ["In flight", ({ acquired }) => count(acquired), "number"],
   ["Delayed", ({ delayed }) => count(delayed), "number"],
   ["Retried", ({ retried }) => count(retried), "number"],
   ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
@@ -80,7 +80,7 @@ const NUMBER_COLUMNS: readonly Column<QueueDetails>[] = [
 
 const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
   ["Worker", ({ worker }) => worker || "unknown"],
-  ["In flight", ({ leaseWarning }) => count(leaseWarning), "number"],
+  ["In flight", ({ acquired }) => count(acquired), "number"],
 ];
 
 function jobColumns(topic: string, choose: (choice: Choice) => void): Column<PendingMessage>[] {
@@ -132,7 +132,7 @@ function JobDialog(
     name === "errors.deadletterqueue.topic.name"
   )
     ?.value;
-  const leaseWarning = job.state === "leaseWarning" && (
+  const leaseWarning = job.state === "acquired" && (
     <p>The lease is revoked. This counts as a failed delivery attempt.</p>
   );
   return action === "release"
