@@ -182,7 +182,7 @@ export class GroupCommit {
    * call may be pending at a time.
    *
    * @throws {DiskFullError} if a new journal epoch is needed but cannot start. ⛔ `work` must not run before that epoch
-   * starts, because recovery may still need the old data on disk.
+   * starts, because recovery may still need the previous epoch's data.
    */
   runBetweenCycles<T>(work: () => T | Promise<T>): Promise<T> {
     if (this.failure !== null) return Promise.reject(this.failure);

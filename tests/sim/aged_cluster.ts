@@ -24,7 +24,7 @@ import { CLIENT_PORT, type Machine, RAFT_PORT } from "./machine.ts";
 import { SeededRandom, type SimClock, SimDrive, SparseInode } from "./world/mod.ts";
 
 const MIB = 2 ** 20;
-/** The nodes that hold the old data. */
+/** The nodes that hold the pre-existing segments. */
 export const AGED_NODES: readonly number[] = [1, 2, 3];
 const ZONES = ["a", "b", "c"];
 /** Latency of a bucket request, in milliseconds. It limits the background work per simulated second. */

@@ -57,7 +57,7 @@ export function serveSegmentReads(routes: Routes): Endpoints {
 }
 
 /** Waits briefly for a pending write. Otherwise the peer would read from a replica in another zone. */
-async function readForPeer(routes: Routes, request: ReadRequest): Promise<LocatedMessages> {
+export async function readForPeer(routes: Routes, request: ReadRequest): Promise<LocatedMessages> {
   const deadlineMs = routes.nowMs() + PENDING_WRITE_WAIT_MS.max;
   for (;;) {
     try {

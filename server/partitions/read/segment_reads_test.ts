@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
-import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
+import {
+  batchOf,
+  crc32cByTables,
+  type Log,
+  OutOfRangeError,
+  RecordBatchBuilder,
+} from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -13,7 +19,7 @@ import { readResponse } from "../routing/messages.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import { CursorSource } from "./cursor_source.ts";
-import { readLocalReplica, readSegment } from "./segment_reads.ts";
+import { readForPeer, readLocalReplica, readSegment } from "./segment_reads.ts";
 import { ZoneTraffic } from "../routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
@@ -72,6 +78,30 @@ Deno.test("readLocalReplica() fails for committed messages that aren't written l
   await assert.rejects(readLocalReplica(routes, request), UnavailableError);
   isWritten = true;
   assert.equal((await readLocalReplica(routes, request)).count, 1);
+});
+
+Deno.test("readForPeer() waits for a pending write, but not for a stalled disk", async () => {
+  const clock = new SimClock();
+  let writtenAtMs = clock.nowMs() + 20;
+  const log = fake<Log>({
+    startOffset: 0,
+    endOffset: 1,
+    endPosition: 1,
+    readFromOffset: () =>
+      clock.nowMs() >= writtenAtMs
+        ? Promise.resolve({ ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 })
+        : Promise.reject(new OutOfRangeError("not written yet")),
+  });
+  const routes = fake<Routes>({
+    ...newReadMemory(),
+    segments: { mustHold: () => log, emitterOf: () => undefined },
+    nowMs: () => clock.nowMs(),
+    after: (delayMs: number, task: () => void) => clock.after(delayMs, task),
+  });
+  const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
+  assert.equal((await clock.settle(readForPeer(routes, request))).count, 1);
+  writtenAtMs = clock.nowMs() + 1000;
+  await clock.settle(assert.rejects(readForPeer(routes, request), UnavailableError));
 });
 
 Deno.test("readSegment() tries connected nodes first", async () => {

@@ -9,7 +9,7 @@ import { SimInode } from "./sim_disk_inode.ts";
 
 const PAGE_BYTES = 4096;
 
-/** Holds the old data of an aged cluster. `SimDrive.putInode()` adds it to a drive. */
+/** Holds the pre-existing segments of an aged cluster. `SimDrive.putInode()` adds it to a drive. */
 export class SparseInode extends SimInode {
   #sizeBytes = 0;
   /** Written pages by page number. */

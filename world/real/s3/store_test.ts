@@ -91,7 +91,7 @@ function scripted(answers: Answer[], options: Parameters<typeof open>[1] = {}) {
     const { headers, method, url } = request;
     requests.push(new Request(url, { headers, method }));
     await request.bytes();
-    return await (answers.shift() ?? refusal(400, "NotInTheScript"))(request);
+    return await (answers.shift() ?? errorResponse(400, "NotInTheScript"))(request);
   });
   const store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`), options);
   const dispose = async () => {
@@ -103,7 +103,7 @@ function scripted(answers: Answer[], options: Parameters<typeof open>[1] = {}) {
 }
 
 const good = (body = "", init: ResponseInit = {}): Answer => () => new Response(body, init);
-function refusal(status: number, code: string, message = ""): Answer {
+function errorResponse(status: number, code: string, message = ""): Answer {
   return good(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`, { status });
 }
 const page = (xml: string) => good(`<ListBucketResult xmlns="x">${xml}</ListBucketResult>`);
@@ -111,17 +111,17 @@ const sized = (length: number, headers = {}) => good("x".repeat(length), { heade
 const BEGUN = good("<R><UploadId>id</UploadId></R>");
 
 Deno.test("S3Store retries transient failures, and fails after four attempts", async () => {
-  const busy = refusal(503, "SlowDown");
+  const busy = errorResponse(503, "SlowDown");
   await using s3 = scripted([
     busy,
-    refusal(409, "ConditionalRequestConflict"),
-    refusal(400, "BadDigest"),
+    errorResponse(409, "ConditionalRequestConflict"),
+    errorResponse(400, "BadDigest"),
     good(),
     busy,
     busy,
     busy,
     busy,
-    refusal(403, "AccessDenied", "Ask &quot;them&#34;"),
+    errorResponse(403, "AccessDenied", "Ask &quot;them&#34;"),
   ]);
   await s3.store.put("a", ONE);
   await assert.rejects(s3.store.put("a", ONE), { kind: "unavailable", message: /503 SlowDown/ });
@@ -179,7 +179,7 @@ Deno.test("S3Store waits for a slow body while it progresses, and reuses the con
 
 Deno.test("S3Store fails if the server responds before a large body is sent", async () => {
   const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
-  await using server = Deno.serve(listen, refusal(403, "AccessDenied"));
+  await using server = Deno.serve(listen, errorResponse(403, "AccessDenied"));
   await using store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`));
   // The connection may close first.
   await assert.rejects(store.put("a", new Uint8Array(4 * MIB)), { name: "ObjectStoreError" });
@@ -232,7 +232,7 @@ Deno.test("S3Store names the unreachable host in its error", async () => {
 });
 
 Deno.test("S3Store does not treat status 200 as proof of success (rule 11)", async () => {
-  const failed = refusal(200, "InvalidPart");
+  const failed = errorResponse(200, "InvalidPart");
   await using s3 = scripted([
     BEGUN,
     good(),
@@ -259,8 +259,8 @@ Deno.test("S3Store does not treat status 200 as proof of success (rule 11)", asy
 
 Deno.test("S3Store omits the headers that a server rejects", async () => {
   await using s3 = scripted([
-    refusal(501, "NotImplemented", "Header 'x-amz-checksum-crc32c' not implemented"),
-    refusal(501, "NotImplemented", "A header implies what is not implemented"),
+    errorResponse(501, "NotImplemented", "Header 'x-amz-checksum-crc32c' not implemented"),
+    errorResponse(501, "NotImplemented", "A header implies what is not implemented"),
     good("", { status: 404 }),
     page(""),
     good(),
@@ -308,7 +308,7 @@ Deno.test("S3Store detects archived objects", async () => {
     inClass("GLACIER_IR"),
     inClass("GLACIER", { "x-amz-restore": 'ongoing-request="false"' }),
     inClass("INTELLIGENT_TIERING", { "x-amz-archive-status": "ARCHIVE_ACCESS" }),
-    refusal(403, "InvalidObjectState"),
+    errorResponse(403, "InvalidObjectState"),
   ]);
   for (const is of [true, false, false, true]) {
     assert.equal((await s3.store.head("a"))!.isArchived, is);
@@ -330,7 +330,7 @@ Deno.test("S3Store reports the lifecycle rules that delete or archive its object
     versions: "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>" +
       "</NoncurrentVersionExpiration><Expiration><ExpiredObjectDeleteMarker/></Expiration>",
   }).map(([id, xml]) => `<Rule><ID>${id}</ID>${xml}<Status>Enabled</Status></Rule>`);
-  await using s3 = scripted([good(rules.join("")), refusal(403, "AccessDenied")]);
+  await using s3 = scripted([good(rules.join("")), errorResponse(403, "AccessDenied")]);
   assert.deepEqual(await s3.store.lifecycleRules("id/"), [
     '"all" deletes objects after 30 days',
     '"inside" archives objects after 7 days',
