@@ -393,7 +393,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: "server/replication/leader/segment_writer.ts",
       from: '} from "../../../storage/mod.ts";\n',
       to: 'crc32cByTables, RecordReader } from "../../../storage/mod.ts";\n' +
-        'import { readMessages, ValueBatches } from "../../messages/mod.ts";\n',
+        'import { readMessages, ValueBatches } from "../../records/mod.ts";\n',
     }],
     scenario: "batches",
   },
@@ -576,9 +576,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: SEGMENT_OWNER,
       from: "await led.appendKeyedMessages(entries);",
       to: `await led.appendKeyedMessages(entries).catch(async () => {
-        const { sendToLeader } = await import("../partitions/append/forward.ts");
-        const { ValueBatches } = await import("../messages/mod.ts");
-        const { crc32cByTables: crc32c } = await import("../../storage/mod.ts");
+        const { sendToLeader } = await import("../../../partitions/append/forward.ts");
+        const { ValueBatches } = await import("../../../records/mod.ts");
+        const { crc32cByTables: crc32c } = await import("../../../../storage/mod.ts");
         const { clock, routes, topic } = this.#parts;
         const batch = new ValueBatches({ clock, crc32c }).pack(entries, 0);
         await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { describePlantedBug } from "./planted_bug_list.ts";
 import { plantedBugShards } from "./planted_bug_shards.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
@@ -14,6 +15,19 @@ Deno.test("Every planted bug replaces a string that occurs exactly once in its f
     }
   }
   assert.equal(problems.join("\n"), "", "name the line that carries the rule now");
+});
+
+Deno.test("Every module that a planted bug imports exists", () => {
+  const problems: string[] = [];
+  for (const [name, { edits }] of Object.entries(PLANTED_BUGS)) {
+    for (const { file, to } of edits) {
+      for (const [, specifier] of to.matchAll(/(?:from |import\()"(\.[^"]+)"/g)) {
+        const module = new URL(specifier!, `file://${ROOT}${file}`);
+        if (!existsSync(module)) problems.push(`${name}: ${file} can't import ${specifier}`);
+      }
+    }
+  }
+  assert.deepEqual(problems, []);
 });
 
 /** Imports a test file and returns the names of its tests, without running them. A second import returns no names. */
