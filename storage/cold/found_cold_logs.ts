@@ -1,7 +1,7 @@
 /**
  * Reads the cold logs of a checkpoint for recovery and verification. Cold logs are sealed logs whose metadata is in a
  * separate index, the cold list. The list is scanned once. For each log, only the image without extents and the space
- * that the extents occupy are retained in memory. docs/internals/cold-logs.md defines rule C3.
+ * that the extents occupy are retained in memory. docs/internals/cold-logs.md defines rule CL3.
  *
  * @module
  */
@@ -65,7 +65,7 @@ export class FoundColdLogs {
   }
 
   /**
-   * ⛔ C3. Recovery drops a log whose cold record is unreadable, and reuses its space. This check therefore throws
+   * ⛔ CL3. Recovery drops a log whose cold record is unreadable, and reuses its space. This check therefore throws
    * unless the loss is certain to be permanent.
    *
    * @throws {MissingFileError | CorruptColdListError}

@@ -1,7 +1,7 @@
 /**
  * Reads records from a log's extents. Locates the extent and the frame, and validates every frame.
  *
- * docs/internals/cold-logs.md defines cold logs, warm logs and rule C4.
+ * docs/internals/cold-logs.md defines cold logs, warm logs and rule CL4.
  *
  * @module
  */
@@ -397,7 +397,7 @@ export class LogReader {
     const next = await cursor.skipCorruptRange();
     this.#checkStale(log, extent, null);
     this.#checkTruncated(log, extent, first.position);
-    // ⛔ C4. Make the log warm, because its cold record does not include the corrupt range.
+    // ⛔ CL4. Make the log warm, because its cold record does not include the corrupt range.
     if (log.cold !== null) this.#store.makeWarm(log);
     log.addCorruptRange({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
     if (extent.index !== null && cursor.location < cursor.endLocation) {

@@ -120,7 +120,7 @@ export class Namespaces {
       await mustRun("ip", "-n", name, "addr", "add", `${this.#addressOf(id)}/24`, "dev", "eth0");
       await mustRun("ip", "-n", name, "link", "set", "lo", "up");
       await mustRun("ip", "-n", name, "link", "set", "eth0", "up");
-      // Rule 0 delivers packets to local addresses, and no rule can precede it. Move it to a later priority.
+      // The rule for local addresses has priority 0, so no rule can precede it. Move it to a later priority.
       await mustRun(
         "ip",
         "-n",

@@ -38,6 +38,7 @@ export const SHORT_FILES: readonly string[] = [
   "tests/docs/prometheus_test.ts",
   "tests/docs/protocol_bytes_test.ts",
   "tests/docs/reference_pages_test.ts",
+  "tests/docs/rule_ids_test.ts",
   "tests/docs/tables_test.ts",
   "tests/sim/failed_disk_test.ts",
   "tests/sim/planted_edits_test.ts",

@@ -24,7 +24,7 @@ const diskBug = foundIn("storage/disk/descriptor_pool_test.ts");
 /** The planted bugs of this file, by name. */
 export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   coldRecordNotDurable: coldBug(
-    "C1: a cold record is durable before its checkpoint",
+    "CL1: a cold record is durable before its checkpoint",
     "is durable",
     {
       file: "storage/cold/cold_list.ts",
@@ -33,7 +33,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   coldRestReusedEarly: coldBug(
-    "C2: space is free only when neither checkpoint references it",
+    "CL2: space is free only when neither checkpoint references it",
     "releases the end",
     {
       file: COLD_LOGS,
@@ -42,7 +42,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   oldColdListDeletedEarly: coldBug(
-    "C2: the cold list of the older checkpoint is retained",
+    "CL2: the cold list of the older checkpoint is retained",
     "half is dead",
     {
       file: COLD_LOGS,
@@ -51,7 +51,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   coldSpaceLooksFree: coldBug(
-    "C3: startup drops a log only if its cold record is permanently lost",
+    "CL3: startup drops a log only if its cold record is permanently lost",
     "may be transient",
     {
       file: "storage/cold/found_cold_logs.ts",
@@ -60,7 +60,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   lostSpaceOfOthers: coldBug(
-    "C3: only space that no cold log owns counts as lost",
+    "CL3: only space that no cold log owns counts as lost",
     "is freed and erased",
     {
       file: "storage/cold/lost_space.ts",
@@ -69,7 +69,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   deletedColdLogStays: coldBug(
-    "C4: deleting a log clears its cold bit immediately",
+    "CL4: deleting a log clears its cold bit immediately",
     "is being deleted",
     {
       file: COLD_LOGS,
@@ -77,13 +77,13 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
-  coldCopyNotRepaired: coldBug("C3: the cold list has two copies", "is repaired", {
+  coldCopyNotRepaired: coldBug("CL3: the cold list has two copies", "is repaired", {
     file: COLD_LOGS,
     from: "this.#list.damaged.size > 0",
     to: "this.#list.damaged.size < 0",
   }),
   changedLogBecomesCold: coldBug(
-    "C4: a cold record matches the state of its log",
+    "CL4: a cold record matches the state of its log",
     "record is written",
     {
       file: COLD_LOGS,
@@ -92,7 +92,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   coldDamageForgotten: coldBug(
-    "C4: corruption loads a cold log into memory",
+    "CL4: corruption loads a cold log into memory",
     "Corruption in a cold log",
     {
       file: "storage/reading/log_reader.ts",
@@ -101,7 +101,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   coldAfterMark: coldBug(
-    "C4: a cold record matches the state of its log at the checkpoint mark",
+    "CL4: a cold record matches the state of its log at the checkpoint mark",
     "after the checkpoint mark",
     {
       file: COLD_LOGS,
@@ -109,18 +109,22 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
-  staleLogBecomesCold: coldBug("C5: a log becomes cold only without stale ranges", "is erased", {
+  staleLogBecomesCold: coldBug("CL5: a log becomes cold only without stale ranges", "is erased", {
     file: COLD_LOGS,
     from: "return !file.mayBeStale(",
     to: "return length > 0 || !file.mayBeStale(",
   }),
-  unsyncedFileClosed: diskBug("C6: a file keeps its descriptors until it is synced", "file calls", {
-    file: "storage/disk/descriptor_pool.ts",
-    from: " || file.syncedChanges !== file.changes",
-    to: "",
-  }),
+  unsyncedFileClosed: diskBug(
+    "CL6: a file keeps its descriptors until it is synced",
+    "file calls",
+    {
+      file: "storage/disk/descriptor_pool.ts",
+      from: " || file.syncedChanges !== file.changes",
+      to: "",
+    },
+  ),
   reserveIgnoresCheckpoint: reserveBug(
-    "C7: the reserved space fits a checkpoint",
+    "CL7: the reserved space fits a checkpoint",
     "with the checkpoint",
     {
       file: RESERVE,
@@ -129,7 +133,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   coldListTakesReserve: reserveBug(
-    "C7: the cold list never uses freed reserved space",
+    "CL7: the cold list never uses freed reserved space",
     "does not use a released",
     {
       file: COLD_LOGS,
@@ -138,7 +142,7 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   reserveIgnoresSnapshot: reserveBug(
-    "C7: the reserved space fits a snapshot",
+    "CL7: the reserved space fits a snapshot",
     "with the critical",
     {
       file: RESERVE,

@@ -61,7 +61,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "globalThis.dispatchEvent?.(new CustomEvent(BROKEN_INVARIANT, { detail: error }));",
     to: "",
   }),
-  tableEndsAtStableOffset: tested("V1: a key index reads past the last stable offset", [
+  tableEndsAtStableOffset: tested("KL1: a key index reads past the last stable offset", [
     TABLES_TEST,
     "while transactions are open",
   ], {
@@ -69,7 +69,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "index.end < committed.highWatermark &&",
     to: "index.end < end &&",
   }),
-  tableKeepsAbortedKeys: tested("V1: a key index applies a transaction at its commit marker", [
+  tableKeepsAbortedKeys: tested("KL1: a key index applies a transaction at its commit marker", [
     TABLES_TEST,
     "while transactions are open",
   ], {
@@ -77,7 +77,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (keys === undefined || !isCommit) return;",
     to: "if (keys === undefined) return;",
   }),
-  tombstoneNotCopied: tested("V2: a deletion over HTTP reaches each partition with the key", [
+  tombstoneNotCopied: tested("KL2: a deletion over HTTP reaches each partition with the key", [
     TABLES_TEST,
     "is deleted in each partition",
   ], {
@@ -85,7 +85,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "[...found[at]!, ...own]",
     to: "own",
   }),
-  tombstoneCopyHides: tested("V3: a copied tombstone shadows nothing in other partitions", [
+  tombstoneCopyHides: tested("KL3: a copied tombstone shadows nothing in other partitions", [
     TABLES_TEST,
     "shadows no later value",
   ], {
@@ -93,15 +93,19 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "isNewer && !isTombstoneCopy(message);",
     to: "isNewer;",
   }),
-  tablesEvictOthers: tested("V5: eviction starts with the user whose key indexes use most memory", [
-    LIMITS_TEST,
-    "evict a smaller index",
-  ], {
-    file: "server/features/compaction/key_lookup/table_cache.ts",
-    from: "each[1] > largest[1]",
-    to: "each[1] < largest[1]",
-  }),
-  keyWaitersWaitAlone: tested("V6: the waiters on a key index share one wait", [
+  tablesEvictOthers: tested(
+    "KL5: eviction starts with the user whose key indexes use most memory",
+    [
+      LIMITS_TEST,
+      "evict a smaller index",
+    ],
+    {
+      file: "server/features/compaction/key_lookup/table_cache.ts",
+      from: "each[1] > largest[1]",
+      to: "each[1] < largest[1]",
+    },
+  ),
+  keyWaitersWaitAlone: tested("KL6: the waiters on a key index share one wait", [
     LIMITS_TEST,
     "share one wait",
   ], {
@@ -110,7 +114,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   filterKeepsTurn: tested(
-    "V7: a search in a large message yields to the event loop",
+    "KL7: a search in a large message yields to the event loop",
     [LIMITS_TEST, "yield to the event loop"],
     {
       file: "server/protocols/http/filter_scan.ts",
@@ -118,7 +122,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
-  holeStopsReaders: tested("V4: queues and key lookups continue after a hole", [
+  holeStopsReaders: tested("KL4: queues and key lookups continue after a hole", [
     RESTORES_TEST,
     "after a hole",
   ], {
@@ -127,7 +131,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "if (isHole(segment) && offset < 0) return",
   }),
   unknownOutcomeDelivered: tested(
-    "V4: a transaction whose outcome was in a hole is not delivered",
+    "KL4: a transaction whose outcome was in a hole is not delivered",
     [RESTORES_TEST, "whose outcome was in a hole"],
     {
       file: HOLES,

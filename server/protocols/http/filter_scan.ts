@@ -1,7 +1,7 @@
 /**
  * Applies a filter to the messages of one read without blocking the event loop.
  *
- * ⛔ V7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message is filtered over
+ * ⛔ KL7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message is filtered over
  * several event loop turns, and only one request at a time may do so.
  *
  * @module

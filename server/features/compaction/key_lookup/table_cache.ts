@@ -1,11 +1,11 @@
 /**
  * Keeps a node's key indexes within their memory limit, with a fair share for each user.
  *
- * A _table_ is the set of key indexes of one topic. ⛔ V5. Eviction removes the least recently used table of the user
+ * A _table_ is the set of key indexes of one topic. ⛔ KL5. Eviction removes the least recently used table of the user
  * that uses the most memory. A user with less than an equal share of the memory therefore never loses a table to other
  * users, and a user without competition can use all the memory.
  *
- * Rule V5 is defined in docs/internals/key-lookups.md.
+ * Rule KL5 is defined in docs/internals/key-lookups.md.
  *
  * @module
  */

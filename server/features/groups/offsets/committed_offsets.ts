@@ -3,7 +3,7 @@
  * and available as messages (docs/internals/groups.md). Only the group coordinator writes to the topic
  * (`offset_writer.ts`), and ordinary compaction bounds its size.
  *
- * Rule C7 is defined in docs/internals/groups.md.
+ * Rule K2 is defined in docs/internals/groups.md.
  *
  * @module
  */
@@ -168,7 +168,7 @@ export class CommittedOffsets {
     const topic = this.#topic!;
     const isCompacted = segmentAt(topic, spec.offset).generation > 0;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
-    // ⛔ C7: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
+    // ⛔ K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.
     if (isCompacted && routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
     else {
