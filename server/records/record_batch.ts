@@ -395,10 +395,15 @@ export function encodeBatchHeader(
   finishBatch(batch, { ...header, at: 0, end: batch.length }, crc32c);
 }
 
-/** Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum. */
+/**
+ * Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum.
+ * ⛔ O2: {@link SERVER_EPOCH} is retained. Otherwise all queues would deliver a copy that was redriven for one.
+ */
 export function clearProducerFields(batch: Uint8Array): void {
+  const isFromServer = getInt16(batch, 51) === SERVER_EPOCH;
   batch[CODEC_AT]! &= ~TRANSACTIONAL_BIT;
   batch.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
+  if (isFromServer) putInt16(batch, 51, SERVER_EPOCH);
 }
 
 /** Writes the header fields that depend on the records, including the checksum, for the batch in `bytes[at, end)`. */

@@ -202,6 +202,14 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "  clearProducerFields(batch);\n",
     to: "",
   }),
+  serverEpochCleared: rare("O2: a redriven copy still targets one queue after compaction", {
+    file: "server/features/compaction/cleaner_test.ts",
+    filter: "epoch of a redriven copy",
+  }, {
+    file: "server/records/record_batch.ts",
+    from: "  if (isFromServer) putInt16(batch, 51, SERVER_EPOCH);\n",
+    to: "",
+  }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {
     file: "server/records/filtered_batch.ts",
     from: "end = kept.at(-FIELDS_PER_RECORD)! + 1;",

@@ -12,6 +12,7 @@ import {
   type Message,
   messagesOf,
   recordCountOf,
+  SERVER_EPOCH,
 } from "../../records/mod.ts";
 import { addGap, Cleaner, EMPTY_LOG } from "./cleaner.ts";
 
@@ -83,6 +84,20 @@ Deno.test("Cleaner merges the remains of small batches, preserving messages and 
   // This exceeds the number of offsets that one record can have.
   const far = logOf([batches[0]!, 2 ** 20, batches[2]!]);
   assert.deepEqual(messagesIn(compacted(far, 0, true)), messagesIn(far));
+});
+
+Deno.test("Cleaner retains the producer epoch of a redriven copy, and of no other batch", () => {
+  const log = logOf(
+    [SERVER_EPOCH, 3].map((epoch) =>
+      keyedBatch([{ key: `${epoch}`, value: "v" }], { epoch, producerId: 7n })
+    ),
+  );
+  const producers = [];
+  for (const reader = new RecordReader(compacted(log)); reader.next();) {
+    const { producerEpoch, producerId } = decodeBatchHeader(reader.payload());
+    producers.push([producerId, producerEpoch]);
+  }
+  assert.deepEqual(producers, [[-1n, SERVER_EPOCH], [-1n, -1]]);
 });
 
 Deno.test("Cleaner keeps exactly the latest message of each key, in non-transactional batches of the same codec", () => {
