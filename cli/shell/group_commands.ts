@@ -29,7 +29,7 @@ interface ResetFlags {
 }
 
 /** The target of an offset reset. */
-type ResetPoint = Pick<GroupReset, "offset" | "time" | "to">;
+type ResetPoint = { offset: number } | { time: string } | { to: "first" | "end" };
 
 function pathOf(group: string): `/v1/groups/${string}` {
   return `/v1/groups/${encodeURIComponent(group)}`;

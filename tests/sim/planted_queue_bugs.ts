@@ -136,8 +136,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "an unprocessed message",
     of: ATTEMPTS_TEST,
     file: "server/protocols/http/queues.ts",
-    from: '"return" as const',
-    to: '"release" as const',
+    from: 'started ? "release" : "return"',
+    to: '"release"',
   }),
   hangUpCostsAttempt: tested("Q19: a response that is not sent costs no attempt", {
     name: "disconnects before",

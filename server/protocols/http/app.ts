@@ -7,34 +7,46 @@
 import type { Context, HonoRequest } from "hono";
 import type { RouterRoute } from "hono/types";
 import { UnauthenticatedError } from "../../common/mod.ts";
-import { batchRoutes } from "./batches.ts";
+import { BATCH_ROUTES } from "./batches.ts";
 import { consoleRoutes } from "./console.ts";
-import { groupRoutes } from "./groups.ts";
+import { GROUP_ROUTES } from "./groups.ts";
 import { healthRoutes } from "./health.ts";
-import { importRoutes } from "./imports.ts";
+import { IMPORT_ROUTES } from "./imports.ts";
 import { accessOf, loginOriginOf } from "./logins.ts";
 import { rejectionOfJson } from "./json_limit.ts";
-import { keyRoutes } from "./keys.ts";
-import { messageRoutes } from "./messages.ts";
+import { KEY_ROUTES } from "./keys.ts";
+import { MESSAGE_ROUTES } from "./messages.ts";
 import { metricRoutes } from "./metrics.ts";
-import { nodeRoutes } from "./nodes.ts";
-import { offsetRoutes } from "./offsets.ts";
+import { NODE_ROUTES } from "./nodes.ts";
+import { COMMIT_OFFSETS_ROUTE, LIST_OFFSETS_ROUTE } from "./offsets.ts";
 import type { HttpParts } from "./open_http.ts";
 import { HttpError, problemResponse } from "./problems.ts";
-import { queueOperationRoutes } from "./queue_operations.ts";
-import { queueRoutes } from "./queues.ts";
+import { QUEUE_OPERATION_ROUTES } from "./queue_operations.ts";
+import { QUEUE_ROUTES } from "./queues.ts";
 import { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { rejectionOf } from "./request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
-import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
-import { sessionRoutes } from "./session_routes.ts";
-import { replicationRoutes } from "./replication.ts";
-import { topicRoutes } from "./topics.ts";
-import { transactionRoutes } from "./transactions.ts";
-import { userRoutes } from "./users.ts";
+import { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";
+import { SESSION_ROUTES, sessionBodyLimit } from "./session_routes.ts";
+import { REPLICATION_ROUTES } from "./replication.ts";
+import { TOPIC_ROUTES } from "./topics.ts";
+import { TRANSACTION_ROUTES } from "./transactions.ts";
+import { USER_ROUTES } from "./users.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`.";
+
+/** The routes of the API, by their section in the OpenAPI document. */
+const ROUTES: Readonly<Record<string, readonly Route[]>> = {
+  Topics: [...TOPIC_ROUTES, ...REPLICATION_ROUTES, ...IMPORT_ROUTES, LIST_OFFSETS_ROUTE],
+  Messages: [...MESSAGE_ROUTES, ...BATCH_ROUTES, ...KEY_ROUTES],
+  Groups: [COMMIT_OFFSETS_ROUTE, ...GROUP_ROUTES],
+  Session: SESSION_ROUTES,
+  Transactions: TRANSACTION_ROUTES,
+  Queues: [...QUEUE_ROUTES, ...QUEUE_OPERATION_ROUTES],
+  Cluster: NODE_ROUTES,
+  Users: USER_ROUTES,
+};
 
 /** Paths that require authentication: all except the login, the console's files, OpenAPI and the health checks. */
 const NEEDS_LOGIN = /^\/(v1\/(?!session$)|metrics$)/;
@@ -116,22 +128,12 @@ export function makeApp(parts: HttpParts): App {
     response.headers.set("allow", allowed);
     return response;
   });
-  app.route("/", topicRoutes());
-  app.route("/", replicationRoutes());
-  app.route("/", importRoutes());
-  app.route("/", messageRoutes(parts));
-  app.route("/", batchRoutes(parts));
-  app.route("/", offsetRoutes());
-  app.route("/", keyRoutes());
+  app.use(SESSION_PATH, sessionBodyLimit);
+  for (const [tag, routes] of Object.entries(ROUTES)) {
+    for (const register of routes) register(app, { parts, tag });
+  }
   if (parts.loadConsole !== null) app.route("/", consoleRoutes(parts.loadConsole));
-  app.route("/", sessionRoutes(parts));
-  app.route("/", groupRoutes());
-  app.route("/", transactionRoutes(parts));
-  app.route("/", queueRoutes());
-  app.route("/", queueOperationRoutes());
-  app.route("/", nodeRoutes());
   app.route("/", metricRoutes(parts));
-  app.route("/", userRoutes());
   app.route("/", healthRoutes(parts));
   // ⛔ Cache the document. It requires no authentication and takes up to 100 ms to generate.
   let document: ReturnType<typeof openApiOf> | null = null;

@@ -14,6 +14,7 @@ import { type BatchProducer, BatchWriter, type Message } from "../../records/mod
 import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { problemWithHeaders } from "../../features/queues/mod.ts";
 import { explained, HttpError, problemOf } from "./problems.ts";
+import type { RouteCall } from "./routes.ts";
 import type { LinesPosition, MessagePosition } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 
@@ -39,6 +40,11 @@ export interface AppendParts {
   readonly maxFrameBytes: number;
   /** A number that identifies the connection. See `PartitionChooser.forConnection`. */
   readonly connection: number;
+}
+
+/** Returns the dependencies of a request's appends. */
+export function appendPartsOf({ broker, parts, session }: RouteCall): AppendParts {
+  return { ...parts, broker, clock: session.client.clock, connection: session.number };
 }
 
 /** A message to append. */

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import { untilAborted } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { READ_BYTES_MAX, UnknownTopicError } from "../../common/mod.ts";
@@ -21,7 +21,8 @@ import { DELIVER_AFTER } from "../../features/queues/mod.ts";
 import { mustFit, validateHeaders } from "./appends.ts";
 import type { HttpParts } from "./open_http.ts";
 import { ReadReservation } from "./read_reservation.ts";
-import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { BYTES_TYPE } from "./request_body.ts";
+import { BINARY_CONTENT, jsonOf, type Route, route } from "./routes.ts";
 import {
   count,
   integer,
@@ -34,51 +35,52 @@ import {
 const WAIT_MS_MAX = 60_000;
 /** Maximum number of consecutive empty reads. ⛔ Skipping gigabytes of aborted batches would time out the client. */
 const EMPTY_READS_MAX = 64;
-const BYTES_TYPE = "application/octet-stream";
-const BATCHES = { [BYTES_TYPE]: { schema: { type: "string", format: "binary" } } } as const;
 
-const tags = ["Messages"];
-const path = "/v1/topics/{topic}/batches";
-
-const initProducer = createRoute({
-  tags,
-  method: "post",
-  path: "/v1/topics/{topic}/producers",
-  summary: "Get a producer id",
-  description: "Creates the topic if auto-creation is enabled.",
-  request: { params: TopicPath },
-  responses: {
-    200: jsonOf(
+/** The record batch routes. */
+export const BATCH_ROUTES: readonly Route[] = [
+  route("POST /v1/topics/{topic}/producers", {
+    summary: "Get a producer id",
+    description: "Creates the topic if auto-creation is enabled.",
+    params: TopicPath,
+    response: jsonOf(
       z.object({ producerId: z.string().describe("Up to 19 digits"), partitionCount: count }),
       "The producer id and the topic's partition count",
     ),
-    ...PROBLEMS,
-  },
-});
+  }, async ({ broker, params: { topic }, session }) => {
+    await broker.partitions.forKey(topic, { key: null, connection: 0 });
+    const partitionCount = session.client.budgets.partitionCount(topic);
+    if (partitionCount === 0) throw new UnknownTopicError(topic);
+    return { producerId: `${broker.newProducerId()}`, partitionCount };
+  }),
 
-const produceBatch = createRoute({
-  tags,
-  method: "post",
-  path,
-  summary: "Produce a record batch",
-  description: "The body is one non-transactional Kafka record batch (format v2) with any codec. " +
-    "Retries are deduplicated if the batch has a producer id and a sequence number.",
-  request: {
+  route("POST /v1/topics/{topic}/batches", {
+    summary: "Produce a record batch",
+    description:
+      "The body is one non-transactional Kafka record batch (format v2) with any codec. " +
+      "Retries are deduplicated if the batch has a producer id and a sequence number.",
     params: TopicPath,
     query: z.object({ partition: integer(0, PARTITION_MAX) }),
-    body: { content: BATCHES },
-  },
-  responses: { 200: jsonOf(MessagePosition, "The partition and base offset"), ...PROBLEMS },
-});
+    body: { content: BINARY_CONTENT },
+    response: jsonOf(MessagePosition, "The partition and base offset"),
+  }, async ({ broker, context, params: { topic }, parts, query: { partition }, session }) => {
+    const choice = { key: null, connection: 0 };
+    // ⛔ This call checks the ACL first, so that an unauthorized client cannot make the node parse megabytes of headers.
+    const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
+    // Wait for the metadata of a topic that another node just created. The append validates against local settings.
+    if (!broker.partitions.isKnown(name)) await broker.firstOffset(name);
+    const batch = mustFit(new Uint8Array(await context.req.arrayBuffer()), parts);
+    const { codec } = checkProducedBatch(batch, parts.crc32c);
+    if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {
+      await parts.decompression.next();
+      checkHeaders(batch, { ...parts, dateMs: session.client.clock.wallMs() });
+    }
+    return { partition, offset: await broker.openAppends().append(name, batch) };
+  }),
 
-const fetchBatches = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "Fetch record batches",
-  description: "Returns committed messages as decompressed Kafka record batches (format v2). " +
-    "The first batch may start before `offset` and may exceed `maxBytes`.",
-  request: {
+  route("GET /v1/topics/{topic}/batches", {
+    summary: "Fetch record batches",
+    description: "Returns committed messages as decompressed Kafka record batches (format v2). " +
+      "The first batch may start before `offset` and may exceed `maxBytes`.",
     params: TopicPath,
     query: z.object({
       partition: integer(0, PARTITION_MAX).optional().describe(
@@ -89,54 +91,23 @@ const fetchBatches = createRoute({
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a message"),
       topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
     }),
-  },
-  responses: {
-    200: {
+    response: {
+      status: 200,
       description: "The record batches. Empty if there are no new messages",
-      content: BATCHES,
+      content: BINARY_CONTENT,
       headers: z.object({
         "walrus-next-offset": count.describe("`offset` of the next fetch"),
         "walrus-topic-id": z.string(),
         "walrus-partition-count": count,
       }),
     },
-    ...PROBLEMS,
-  },
-});
-
-/** Creates the record batch routes. */
-export function batchRoutes(parts: HttpParts): App {
-  const app = newApp();
-  app.openapi(initProducer, async (context) => {
-    const { topic } = context.req.valid("param"), broker = context.var.access.broker();
-    await broker.partitions.forKey(topic, { key: null, connection: 0 });
-    const partitionCount = context.env.session.client.budgets.partitionCount(topic);
-    if (partitionCount === 0) throw new UnknownTopicError(topic);
-    return context.json({ producerId: `${broker.newProducerId()}`, partitionCount }, 200);
-  });
-  app.openapi(produceBatch, async (context) => {
-    const { topic } = context.req.valid("param"), { partition } = context.req.valid("query");
-    const broker = context.var.access.broker(), choice = { key: null, connection: 0 };
-    // ⛔ This call checks the ACL first, so that an unauthorized client cannot make the node parse megabytes of headers.
-    const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
-    // Wait for the metadata of a topic that another node just created. The append validates against local settings.
-    if (!broker.partitions.isKnown(name)) await broker.firstOffset(name);
-    const batch = mustFit(new Uint8Array(await context.req.arrayBuffer()), parts);
-    const { codec } = checkProducedBatch(batch, parts.crc32c);
-    if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {
-      await parts.decompression.next();
-      checkHeaders(batch, { ...parts, dateMs: context.env.session.client.clock.wallMs() });
-    }
-    return context.json({ partition, offset: await broker.openAppends().append(name, batch) }, 200);
-  });
-  app.openapi(fetchBatches, async (context) => {
-    const { client, finishing } = context.env.session, { budgets, clock } = client;
-    const { topic } = context.req.valid("param"), query = context.req.valid("query");
-    const broker = context.var.access.broker(), ends = [finishing, context.req.raw.signal];
+  }, async ({ broker, closed, context, params: { topic }, parts, query, session }) => {
+    const { client } = session, { budgets, clock } = client;
+    const ends = [session.finishing, closed];
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
     let { topicId = null } = query;
-    const reservation = new ReadReservation(client, context.req.raw.signal);
+    const reservation = new ReadReservation(client, closed);
     const poll = async () => {
       const maxBytes = reservation.reserve(query.maxBytes);
       const found = await readBatches(broker, { ...parts, maxBytes, offset, partition, topicId });
@@ -159,9 +130,8 @@ export function batchRoutes(parts: HttpParts): App {
       "walrus-topic-id": topicId!,
       "walrus-partition-count": `${budgets.partitionCount(topic)}`,
     });
-  });
-  return app;
-}
+  }),
+];
 
 /** @throws {HttpError} if a queue control header is invalid. */
 function checkHeaders(

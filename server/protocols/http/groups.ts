@@ -4,12 +4,12 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import type { GroupReport, ResetTarget } from "../../common/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { GroupError } from "../../features/groups/mod.ts";
 import { timeText } from "./message_json.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, only, page, pageOf, PageQuery, PARTITION_MAX, time, TopicName } from "./schemas.ts";
 
 /** A member of a group. */
@@ -72,16 +72,7 @@ export const GroupReset = z.union([
   }).describe("Reset to the first message at or after this time"),
   only({ ...reset, to: z.enum(["first", "end"]) }),
 ]).openapi("GroupReset");
-
-/** The request type for clients. Exactly one of `offset`, `time` and `to` must be set. */
-export interface GroupReset {
-  topic: string;
-  partition?: number | undefined;
-  offset?: number;
-  time?: string;
-  to?: "first" | "end";
-  dryRun?: boolean;
-}
+export type GroupReset = z.input<typeof GroupReset>;
 
 /** The offsets that a reset changes. */
 export const GroupChanges = z.object({
@@ -98,72 +89,43 @@ export const GroupName: z.ZodString = z.string().min(1).max(1000).openapi({ exam
 /** The group's path parameter. */
 export const GroupPath = z.object({ group: GroupName });
 
-const tags = ["Groups"];
-const path = "/v1/groups/{group}";
+/** The group routes. */
+export const GROUP_ROUTES: readonly Route[] = [
+  route("GET /v1/groups", {
+    summary: "List groups by name",
+    query: PageQuery,
+    response: jsonOf(GroupPage, "A page"),
+  }, async ({ broker, query }) => {
+    const { items, paging } = pageOf(await broker.groupReports(), ({ group }) => group, query);
+    return { ...paging, groups: items.map(groupOf) };
+  }),
 
-const listGroups = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/groups",
-  summary: "List groups by name",
-  request: { query: PageQuery },
-  responses: { 200: jsonOf(GroupPage, "A page"), ...PROBLEMS },
-});
+  route("GET /v1/groups/{group}", {
+    summary: "Describe a group",
+    params: GroupPath,
+    response: jsonOf(GroupDetails, "The group"),
+  }, async ({ broker, params }) => detailsOf(await mustFind(broker, params.group))),
 
-const getGroup = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "Describe a group",
-  request: { params: GroupPath },
-  responses: { 200: jsonOf(GroupDetails, "The group"), ...PROBLEMS },
-});
-
-const deleteGroup = createRoute({
-  tags,
-  method: "delete",
-  path,
-  summary: "Delete an empty group",
-  request: { params: GroupPath },
-  responses: { 204: { description: "The group and its offsets were deleted" }, ...PROBLEMS },
-});
-
-const resetGroup = createRoute({
-  tags,
-  method: "post",
-  path: `${path}/reset`,
-  summary: "Reset the offsets of an empty group",
-  request: { params: GroupPath, body: { required: true, ...contentOf(GroupReset) } },
-  responses: { 200: jsonOf(GroupChanges, "The old and new offsets"), ...PROBLEMS },
-});
-
-/** Creates the group routes. */
-export function groupRoutes(): App {
-  const app = newApp();
-  app.openapi(listGroups, async (context) => {
-    const reports = await context.var.access.broker().groupReports();
-    const page = pageOf(reports, ({ group }) => group, context.req.valid("query"));
-    return context.json({ ...page.paging, groups: page.items.map(groupOf) }, 200);
-  });
-  app.openapi(getGroup, async (context) => {
-    const { group } = context.req.valid("param");
-    return context.json(detailsOf(await mustFind(context.var.access.broker(), group)), 200);
-  });
-  app.openapi(deleteGroup, async (context) => {
-    const { group } = context.req.valid("param");
-    const broker = context.var.access.broker();
+  route("DELETE /v1/groups/{group}", {
+    summary: "Delete an empty group",
+    params: GroupPath,
+    response: noContent("The group and its offsets were deleted"),
+  }, async ({ broker, params: { group } }) => {
     await mustFind(broker, group);
     await broker.deleteGroup(group);
-    return context.body(null, 204);
-  });
-  app.openapi(resetGroup, async (context) => {
-    const { group } = context.req.valid("param");
-    const target = targetOf(context.req.valid("json"));
-    const changes = await context.var.access.broker().resetGroup(group, target);
-    return context.json({ changes: [...changes] }, 200);
-  });
-  return app;
-}
+  }),
+
+  route("POST /v1/groups/{group}/reset", {
+    summary: "Reset the offsets of an empty group",
+    params: GroupPath,
+    json: GroupReset,
+    response: jsonOf(GroupChanges, "The old and new offsets"),
+  }, async ({ broker, json, params }) => {
+    const { dryRun: isDryRun, partition = null, topic } = json;
+    const target = { topic, partition, to: targetOf(json), isDryRun };
+    return { changes: [...await broker.resetGroup(params.group, target)] };
+  }),
+];
 
 async function mustFind(broker: Broker, group: string): Promise<GroupReport> {
   const [report] = await broker.groupReports(group);
@@ -171,14 +133,9 @@ async function mustFind(broker: Broker, group: string): Promise<GroupReport> {
   return report;
 }
 
-function targetOf(reset: GroupReset): ResetTarget {
-  const { dryRun: isDryRun = false, offset, partition = null, time, to = "end", topic } = reset;
-  const target = offset !== undefined
-    ? { offset }
-    : time !== undefined
-    ? { time: Date.parse(time) }
-    : to;
-  return { topic, partition, to: target, isDryRun };
+function targetOf(reset: GroupReset): ResetTarget["to"] {
+  if ("offset" in reset) return { offset: reset.offset };
+  return "time" in reset ? { time: Date.parse(reset.time) } : reset.to;
 }
 
 function groupOf({ group: name, kind, lag, members, positions, state }: GroupReport): Group {

@@ -10,7 +10,7 @@
 import { type IncomingMessage, Server, type ServerResponse, STATUS_CODES } from "node:http";
 import { makeApp } from "./app.ts";
 import { HttpError, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
-import { JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
+import { BYTES_TYPE, JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
 import type { ConnectionStream } from "./connection_stream.ts";
 import type { HttpSession, SessionServer } from "./http_session.ts";
 import { LargeValues } from "./large_values.ts";
@@ -19,8 +19,6 @@ import type { App } from "./routes.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
 const HEAD_BYTES_MAX = 16 * 1024;
-/** Media type of a raw message value. */
-const BYTES_TYPE = "application/octet-stream";
 /** Media type of server-sent events. */
 const EVENT_STREAM = "text/event-stream";
 

@@ -4,10 +4,10 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import { parseSettings } from "../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../metadata/mod.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { BINARY_CONTENT, jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, integer, PARTITION_MAX } from "./schemas.ts";
 import { NewTopic } from "./topics.ts";
 
@@ -21,54 +21,31 @@ const RecordsQuery = z.object({
   offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first record"),
 });
 
-const common = { tags: ["Topics"], method: "post" as const };
+/** The import routes. */
+export const IMPORT_ROUTES: readonly Route[] = [
+  route("POST /v1/imports", {
+    summary: "Start an import that preserves offsets",
+    json: NewTopic,
+    response: jsonOf(Import, "The import", 201),
+  }, async ({ broker, json: { name, partitions = null, settings = {} } }) => {
+    const spec = { partitions, settings: parseSettings(TOPIC_SETTINGS, Object.entries(settings)) };
+    return { id: await broker.imports.begin(name, spec) };
+  }),
 
-const begin = createRoute({
-  ...common,
-  path: "/v1/imports",
-  summary: "Start an import that preserves offsets",
-  request: { body: { required: true, ...contentOf(NewTopic) } },
-  responses: { 201: jsonOf(Import, "The import"), ...PROBLEMS },
-});
-
-const append = createRoute({
-  ...common,
-  path: "/v1/imports/{id}/records",
-  summary: "Append records from a backup to an import",
-  request: {
+  route("POST /v1/imports/{id}/records", {
+    summary: "Append records from a backup to an import",
     params: ImportPath,
     query: RecordsQuery,
-    body: {
-      content: { "application/octet-stream": { schema: { type: "string", format: "binary" } } },
-    },
-  },
-  responses: { 204: { description: "The records are stored on this node" }, ...PROBLEMS },
-});
+    body: { content: BINARY_CONTENT },
+    response: noContent("The records are stored on this node"),
+  }, async ({ broker, context, params, query }) => {
+    const bytes = new Uint8Array(await context.req.arrayBuffer());
+    await broker.imports.append(params.id, { ...query, bytes });
+  }),
 
-const finish = createRoute({
-  ...common,
-  path: "/v1/imports/{id}/finish",
-  summary: "Finish an import and create its topic",
-  request: { params: ImportPath },
-  responses: { 204: { description: "The topic is visible to clients" }, ...PROBLEMS },
-});
-
-/** Creates the import routes. */
-export function importRoutes(): App {
-  const app = newApp();
-  app.openapi(begin, async (context) => {
-    const { name, partitions = null, settings = {} } = context.req.valid("json");
-    const spec = { partitions, settings: parseSettings(TOPIC_SETTINGS, Object.entries(settings)) };
-    return context.json({ id: await context.var.access.broker().imports.begin(name, spec) }, 201);
-  });
-  app.openapi(append, async ({ body, req, var: { access } }) => {
-    const records = { ...req.valid("query"), bytes: new Uint8Array(await req.arrayBuffer()) };
-    await access.broker().imports.append(req.valid("param").id, records);
-    return body(null, 204);
-  });
-  app.openapi(finish, async (context) => {
-    await context.var.access.broker().imports.finish(context.req.valid("param").id);
-    return context.body(null, 204);
-  });
-  return app;
-}
+  route("POST /v1/imports/{id}/finish", {
+    summary: "Finish an import and create its topic",
+    params: ImportPath,
+    response: noContent("The topic is visible to clients"),
+  }, ({ broker, params }) => broker.imports.finish(params.id)),
+];

@@ -4,12 +4,12 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import type { KeyLookupResult, TableRow } from "../../features/compaction/key_lookup/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
 import { reservePageBytes } from "./messages.ts";
 import { HttpError } from "./problems.ts";
-import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, type Route, route } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
 
 /** Maximum time to wait for a key's next message, in milliseconds. */
@@ -43,34 +43,36 @@ export const KeyPage = z.object({
 export type KeyPage = z.infer<typeof KeyPage>;
 
 const base64 = z.string().max(2 * KEY_CHARS_MAX);
-const tags = ["Messages"];
-const path = "/v1/topics/{topic}/keys";
 
-const listKeys = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "List the keys of a compacted topic",
-  request: {
+/** The key lookup routes. */
+export const KEY_ROUTES: readonly Route[] = [
+  route("GET /v1/topics/{topic}/keys", {
+    summary: "List the keys of a compacted topic",
     params: TopicPath,
     query: z.object({
       limit: integer(1, PAGE_ROWS_MAX).default(50),
       after: base64.optional().describe("`next` from the previous page"),
       search: z.string().max(200).default("").describe("A substring of the key"),
     }),
-  },
-  responses: { 200: jsonOf(KeyPage, "Messages sorted by key bytes"), ...PROBLEMS },
-});
+    response: jsonOf(KeyPage, "Messages sorted by key bytes"),
+  }, async ({ broker, closed, largeValues, params, query: { after, limit, search }, session }) => {
+    const page = await broker.tables.page(params.topic, {
+      search: ENCODER.encode(search),
+      after: after === undefined ? null : decode("after", after),
+      count: limit,
+      bytesMax: reservePageBytes(session.client, closed),
+    });
+    const messages = page.rows.map((row) => messageJson(row.partition, row.message, largeValues));
+    const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
+    const omitted = page.hasLargeKeys ? { hasLargeKeys: true } : {};
+    return { messages, next, ...lossesField(page), ...omitted };
+  }),
 
-const getKey = createRoute({
-  tags,
-  method: "get",
-  path: `${path}/{key}`,
-  summary: "Get the latest value of a key",
-  description:
-    "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +
-    "Returns 404 `unknownKey` if the key has no value or was deleted.",
-  request: {
+  route("GET /v1/topics/{topic}/keys/{key}", {
+    summary: "Get the latest value of a key",
+    description:
+      "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +
+      "Returns 404 `unknownKey` if the key has no value or was deleted.",
     params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
     query: z.object({
       encoding: z.enum(["text", "base64url"]).default("text").describe("Encoding of the key"),
@@ -82,59 +84,23 @@ const getKey = createRoute({
           "Wait only if this is still the key's latest message: `partition:offset` or `none`",
         ),
     }),
-  },
-  responses: { 200: jsonOf(KeyValue, "The latest message with this key"), ...PROBLEMS },
-});
-
-/** Creates the key lookup routes. */
-export function keyRoutes(): App {
-  const app = newApp();
-  app.openapi(listKeys, async (context) => {
-    const { session } = context.env;
-    const { signal } = context.req.raw;
-    const { after, limit, search } = context.req.valid("query");
-    const page = await context.var.access.broker().tables.page(
-      context.req.valid("param").topic,
-      {
-        search: ENCODER.encode(search),
-        after: after === undefined ? null : decode("after", after),
-        count: limit,
-        bytesMax: reservePageBytes(session.client, signal),
-      },
-    );
-    const { rows } = page;
-    const messages = rows.map(({ message, partition }) =>
-      messageJson(partition, message, context.env.largeValues)
-    );
-    const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
-    const omitted = page.hasLargeKeys ? { hasLargeKeys: true } : {};
-    return context.json({ messages, next, ...lossesField(page), ...omitted }, 200);
-  });
-  app.openapi(getKey, async (context) => {
-    const { session } = context.env;
-    const { key: text, topic } = context.req.valid("param");
-    const { encoding, seen, wait: waitMs } = context.req.valid("query");
+    response: jsonOf(KeyValue, "The latest message with this key"),
+  }, async ({ broker: { tables }, closed, largeValues, params, query, session }) => {
+    const { key: text, topic } = params;
+    const { encoding, seen, wait: waitMs } = query;
     const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
-    const { tables } = context.var.access.broker();
     let result = await tables.newest(topic, key);
     if (waitMs > 0 && (seen === undefined || seen === versionOf(result.row))) {
       result = { ...result, row: null }; // the row may be large, and thousands of requests may wait
-      const signal = AbortSignal.any([session.finishing, context.req.raw.signal]);
+      const signal = AbortSignal.any([session.finishing, closed]);
       await tables.changed(topic, key, { signal, stamp: result.stamp, waitMs });
       result = await tables.newest(topic, key);
     }
     const { row } = result;
     if (row === null) throw unknownKey(`${topic} has no value for ${text}`, result);
-    return context.json(
-      {
-        ...messageJson(row.partition, row.message, context.env.largeValues),
-        ...lossesField(result),
-      },
-      200,
-    );
-  });
-  return app;
-}
+    return { ...messageJson(row.partition, row.message, largeValues), ...lossesField(result) };
+  }),
+];
 
 function lossesField({ losses }: Pick<KeyLookupResult, "losses">): Pick<KeyPage, "losses"> {
   return losses.length === 0 ? {} : { losses: [...losses] };

@@ -4,29 +4,21 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
-import type { Broker, TopicDescription } from "../../broker/mod.ts";
-import { type Clock, untilAborted } from "../../../world/mod.ts";
+import { z } from "@hono/zod-openapi";
+import type { TopicDescription } from "../../broker/mod.ts";
+import type { Clock } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { AcceptedClient, BufferBudget } from "../mod.ts";
-import { appendLines, appendMessages } from "./appends.ts";
+import { appendLines, appendMessages, appendPartsOf } from "./appends.ts";
 import { liveEvents } from "./live.ts";
 import { MergedReader } from "./merged_reader.ts";
-import { CONDITION, filterOf } from "./message_filter.ts";
+import { CONDITION, filterOf, type FilterQuery } from "./message_filter.ts";
 import { bytesOf, Message, messageOf, NewMessage } from "./message_json.ts";
-import type { HttpParts } from "./open_http.ts";
-import {
-  endsOf,
-  formatPageCursor,
-  pagePositionsAt,
-  parsePageCursor,
-  partitionsOf,
-  type Selection,
-} from "./page_cursor.ts";
+import { formatPageCursor, type Selection, startOf, type StartQuery } from "./page_cursor.ts";
 import { HttpError } from "./problems.ts";
 import { ReadReservation, UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
-import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, type Route, route, type RouteCall } from "./routes.ts";
 import { requireTopic } from "./topics.ts";
 import {
   count,
@@ -121,49 +113,60 @@ export type MessagesQuery = z.infer<typeof MessagesQuery>;
 const LiveQuery = z.object(selection);
 export type LiveQuery = z.infer<typeof LiveQuery>;
 
-const tags = ["Messages"];
-const path = "/v1/topics/{topic}/messages";
+/** The message routes. */
+export const MESSAGE_ROUTES: readonly Route[] = [
+  route("GET /v1/topics/{topic}/messages", {
+    summary: "Read messages",
+    description: "Without `offset`, `time`, `after` or `before`, returns the latest messages. " +
+      "A filtered request scans a limited number of messages: continue from `after` until `isEnd`.",
+    params: TopicPath,
+    query: MessagesQuery,
+    response: jsonOf(MessagePage, "Messages in timestamp order"),
+  }, async (call) => {
+    const { closed, query, session: { client } } = call;
+    const bytesMax = reservePageBytes(client, closed);
+    const { after, offset, time } = query;
+    const isBackward = after === undefined && offset === undefined && time === undefined;
+    const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
+    return await readPage(reading, { bytesMax, clock: client.clock, count: query.count });
+  }),
 
-const readMessages = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "Read messages",
-  description: "Without `offset`, `time`, `after` or `before`, returns the latest messages. " +
-    "A filtered request scans a limited number of messages: continue from `after` until `isEnd`.",
-  request: { params: TopicPath, query: MessagesQuery },
-  responses: { 200: jsonOf(MessagePage, "Messages in timestamp order"), ...PROBLEMS },
-});
-
-const followMessages = createRoute({
-  tags,
-  method: "get",
-  path: `${path}/live`,
-  summary: "Stream new messages",
-  description:
-    "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
-    "resume when they reconnect. By default, the stream starts at the end of the topic.",
-  request: {
+  route("GET /v1/topics/{topic}/messages/live", {
+    summary: "Stream new messages",
+    description:
+      "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
+      "resume when they reconnect. By default, the stream starts at the end of the topic.",
     params: TopicPath,
     query: LiveQuery,
     headers: z.object({ "last-event-id": pageCursor.optional() }),
-  },
-  responses: {
-    200: { description: "Events", content: { "text/event-stream": { schema: z.string() } } },
-    ...PROBLEMS,
-  },
-});
+    response: {
+      status: 200,
+      description: "Events",
+      content: { "text/event-stream": { schema: z.string() } },
+    },
+  }, async (call) => {
+    const { broker, closed, context, headers: { "last-event-id": lastId }, session } = call;
+    const reservation = new ReadReservation(session.client, closed);
+    const { reader, selection: { isAllPartitions }, topic } = await beginReading(call, {
+      query: { ...call.query, ...(lastId && { after: lastId }) },
+      isBackward: false,
+      aheadBytesMax: () => reservation.reserve(READ_BYTES_MAX),
+    });
+    const ended = AbortSignal.any([session.finishing, closed]);
+    const { clock } = session.client;
+    const onIdle = () => reservation.shrink(0);
+    const body = liveEvents({ broker, clock, ended, isAllPartitions, onIdle, reader, topic });
+    // Disable nginx's response buffering, which would delay the events.
+    const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
+    return context.body(body, 200, headers);
+  }),
 
-const postMessages = createRoute({
-  tags,
-  method: "post",
-  path,
-  summary: "Append messages",
-  description: "Responds when a majority of the replicas has the messages on disk. " +
-    `A JSON body is one message or an array of messages. With \`${LINES_TYPE}\`, each line is ` +
-    "the unparsed value of one message, and is stored as it arrives. " +
-    "A body of any other type is the raw value of one message.",
-  request: {
+  route("POST /v1/topics/{topic}/messages", {
+    summary: "Append messages",
+    description: "Responds when a majority of the replicas has the messages on disk. " +
+      `A JSON body is one message or an array of messages. With \`${LINES_TYPE}\`, each line is ` +
+      "the unparsed value of one message, and is stored as it arrives. " +
+      "A body of any other type is the raw value of one message.",
     params: TopicPath,
     query: AppendQuery,
     headers: AppendHeaders,
@@ -174,103 +177,38 @@ const postMessages = createRoute({
         "*/*": { schema: z.string().openapi({ format: "binary" }) },
       },
     },
-  },
-  responses: {
-    200: jsonOf(
+    response: jsonOf(
       z.union([MessagePosition, z.array(MessagePosition), LinesPosition]),
       "The partition and offset: an object for one message, an array for an array, a range for lines",
     ),
-    ...PROBLEMS,
-  },
-});
-
-/** Creates the message routes. */
-export function messageRoutes(parts: HttpParts): App {
-  const app = newApp();
-  app.openapi(readMessages, async (context) => {
-    const { session } = context.env;
-    const query = context.req.valid("query");
-    const broker = context.var.access.broker();
-    const bytesMax = reservePageBytes(session.client, context.req.raw.signal);
-    const reading = await beginReading(parts, context.env, {
-      broker,
-      query,
-      topic: context.req.valid("param").topic,
-      aheadBytesMax: () => bytesMax,
-    });
-    return context.json(
-      await readPage(reading, { bytesMax, clock: session.client.clock, count: query.count }),
-      200,
-    );
-  });
-  app.openapi(followMessages, async (context) => {
-    const { session } = context.env;
-    const { "last-event-id": lastId } = context.req.valid("header");
-    const query = { ...context.req.valid("query"), ...(lastId && { after: lastId }) };
-    const broker = context.var.access.broker();
-    const reservation = new ReadReservation(session.client, context.req.raw.signal);
-    const { reader, selection: { isAllPartitions }, topic } = await beginReading(
-      parts,
-      context.env,
-      {
-        broker,
-        query,
-        topic: context.req.valid("param").topic,
-        isLive: true,
-        aheadBytesMax: () => reservation.reserve(READ_BYTES_MAX),
-      },
-    );
-    const ended = AbortSignal.any([session.finishing, context.req.raw.signal]);
-    const { clock } = session.client;
-    const onIdle = () => reservation.shrink(0);
-    const body = liveEvents({ broker, clock, ended, isAllPartitions, onIdle, reader, topic });
-    // Disable nginx's response buffering, which would delay the events.
-    const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
-    return context.body(body, 200, headers);
-  });
-  app.openapi(postMessages, async (context) => {
-    const { session } = context.env;
-    const { topic } = context.req.valid("param");
-    const { key, partition } = context.req.valid("query");
-    const { "idempotency-key": clientKey } = context.req.valid("header");
-    const idempotencyKey = clientKey && `${context.var.access.keyScope}\n${clientKey}`;
-    const type = mediaTypeOf(context.req.header("content-type"));
-    const { clock } = session.client;
-    const broker = context.var.access.broker();
-    const appendParts = { ...parts, broker, clock, connection: session.number };
+  }, async (call) => {
+    const { access, context: { req }, params: { topic }, query: { key, partition }, session } =
+      call;
+    const clientKey = call.headers["idempotency-key"];
+    const idempotencyKey = clientKey && `${access.keyScope}\n${clientKey}`;
+    const type = mediaTypeOf(req.header("content-type"));
+    const parts = appendPartsOf(call);
     if (type === LINES_TYPE) {
       if (idempotencyKey !== undefined || key !== undefined) {
         const detail = "a line stream cannot have a key or an Idempotency-Key: send a JSON array";
         throw new HttpError(400, "invalidRequest", detail);
       }
-      const lines = context.req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
+      const lines = req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
       const onStored = (bytes: number) => void (session.bodyBytes -= bytes);
-      return context.json(
-        await appendLines(appendParts, topic, { lines, onStored, partition }),
-        200,
-      );
+      return await appendLines(parts, topic, { lines, onStored, partition });
     }
     if (type !== JSON_TYPE) {
-      const value = new Uint8Array(await context.req.arrayBuffer());
-      const message = { partition, key: bytesOf(key ?? null), value, headers: [] };
-      const places = await appendMessages(appendParts, topic, {
-        idempotencyKey,
-        messages: [message],
-      });
-      return context.json(places[0]!, 200);
+      const value = new Uint8Array(await req.arrayBuffer());
+      const messages = [{ partition, key: bytesOf(key ?? null), value, headers: [] }];
+      return (await appendMessages(parts, topic, { idempotencyKey, messages }))[0]!;
     }
-    // The inferred type also includes the bodies of the other media types.
-    const body = context.req.valid("json") as NewMessage | NewMessage[];
-    const defaults = {
-      ...(key !== undefined && { key }),
-      ...(partition !== undefined && { partition }),
-    };
-    const messages = [body].flat().map((message) => messageOf({ ...defaults, ...message }));
-    const places = await appendMessages(appendParts, topic, { idempotencyKey, messages });
-    return context.json(Array.isArray(body) ? places : places[0]!, 200);
-  });
-  return app;
-}
+    // Validated by the JSON schema in `body`.
+    const body = call.json as NewMessage | NewMessage[];
+    const messages = [body].flat().map((message) => messageOf({ key, partition, ...message }));
+    const places = await appendMessages(parts, topic, { idempotencyKey, messages });
+    return Array.isArray(body) ? places : places[0]!;
+  }),
+];
 
 interface Reading {
   /** Time limit of the scan. Unlimited without a filter, so that a slow node never returns a partial page. */
@@ -283,20 +221,15 @@ interface Reading {
 }
 
 async function beginReading(
-  parts: HttpParts,
-  { largeValues, session: { client: { budgets } } }: AppEnv["Bindings"],
-  { aheadBytesMax, broker, isLive = false, query, topic: name }: {
+  { broker, largeValues, params, parts, session }: RouteCall & { params: { topic: string } },
+  { aheadBytesMax, isBackward, query }: {
     aheadBytesMax: () => number;
-    broker: Broker;
-    isLive?: boolean;
-    query: LiveQuery & { before?: string | undefined };
-    topic: string;
+    isBackward: boolean;
+    query: FilterQuery & StartQuery;
   },
 ): Promise<Reading> {
-  const topic = await requireTopic(broker, name);
+  const topic = await requireTopic(broker, params.topic);
   const selection = await startOf(broker, topic, query);
-  const { after, offset, time } = query;
-  const isBackward = !isLive && after === undefined && offset === undefined && time === undefined;
   const filter = filterOf(query);
   const reader = new MergedReader({
     broker,
@@ -304,34 +237,13 @@ async function beginReading(
     places: selection.places,
     topic,
     filter,
-    turns: budgets.turns,
+    turns: session.client.budgets.turns,
     decompression: parts.decompression,
     largeValues,
     aheadBytesMax,
   });
-  return {
-    isBackward,
-    reader,
-    selection,
-    topic,
-    scanMsMax: filter === null ? Infinity : SCAN_MS_MAX,
-  };
-}
-
-async function startOf(
-  broker: Broker,
-  topic: TopicDescription,
-  { after, before, offset, partition, time }: LiveQuery & { before?: string | undefined },
-): Promise<Selection> {
-  const pageCursor = after ?? before;
-  if (pageCursor !== undefined) return parsePageCursor(pageCursor, topic);
-  const partitions = partitionsOf(topic, partition);
-  const places = offset !== undefined
-    ? new Map(partitions.map((partition) => [partition, offset]))
-    : time !== undefined
-    ? await pagePositionsAt(broker, topic, { partitions, time })
-    : await endsOf(broker, topic, partitions);
-  return { places, isAllPartitions: partition === undefined };
+  const scanMsMax = filter === null ? Infinity : SCAN_MS_MAX;
+  return { isBackward, reader, selection, topic, scanMsMax };
 }
 
 async function readPage(
@@ -372,9 +284,6 @@ export function pageBytes(budget: BufferBudget): number {
 }
 
 /** Reserves memory for a page until the response is sent. Returns the page size limit, which is small if that fails. */
-export function reservePageBytes({ budgets, guard }: AcceptedClient, closed: AbortSignal): number {
-  const budget = budgets.responses;
-  if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return UNRESERVED_READ_BYTES;
-  guard.detach(untilAborted([closed]).then(() => budget.give(PAGE_BYTES_MAX)));
-  return PAGE_BYTES_MAX;
+export function reservePageBytes(client: AcceptedClient, closed: AbortSignal): number {
+  return new ReadReservation(client, closed).reserve(PAGE_BYTES_MAX);
 }

@@ -14,7 +14,7 @@ import {
 } from "../../metrics/mod.ts";
 import { SharedReports } from "../../reports/mod.ts";
 import type { HttpParts } from "./open_http.ts";
-import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { type App, type AppEnv, contentOf, newApp, PROBLEMS } from "./routes.ts";
 
 /** Metric values by name. A metric with labels is a list of samples. */
 export const MetricValues = z.record(
@@ -46,7 +46,10 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
     method: "get",
     path: "/v1/metrics",
     summary: "Get this node's metrics",
-    responses: { 200: jsonOf(MetricValues, "The samples of `/metrics`"), ...PROBLEMS },
+    responses: {
+      200: { description: "The samples of `/metrics`", ...contentOf(MetricValues) },
+      ...PROBLEMS,
+    },
   });
   return app;
 }

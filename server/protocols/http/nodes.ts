@@ -4,7 +4,7 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import type { Broker } from "../../broker/mod.ts";
 import {
   backupLine,
@@ -18,7 +18,7 @@ import {
   verificationLines,
 } from "../../reports/mod.ts";
 import { HttpError, problemOf } from "./problems.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route, type RouteCall } from "./routes.ts";
 import type { NodeReport } from "../../common/mod.ts";
 import { count, integer, page, pageOf, PageQuery, time } from "./schemas.ts";
 
@@ -138,68 +138,6 @@ const NodePath = z.object({
   id: integer(1, 2 ** 31 - 1).openapi({ example: 1 }),
 });
 
-const tags = ["Cluster"];
-const path = "/v1/nodes/{id}";
-
-const getCluster = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/cluster",
-  summary: "Get an overview of the cluster",
-  responses: { 200: jsonOf(Cluster, "Nodes, latest segments and problems"), ...PROBLEMS },
-});
-
-const expectNodes = createRoute({
-  tags,
-  method: "put",
-  path: "/v1/cluster/expected-nodes",
-  summary: "Set the expected number of nodes",
-  description: "With fewer nodes, segments count as under-replicated. " +
-    "The number increases when nodes join. Lower it after permanently removing nodes.",
-  request: { body: { required: true, ...contentOf(ExpectedNodes) } },
-  responses: { 204: { description: "The number was set" }, ...PROBLEMS },
-});
-
-const getLocalNode = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/node",
-  summary: "Describe this node",
-  responses: { 200: jsonOf(LocalNode, "The node's local view"), ...PROBLEMS },
-});
-
-const listNodes = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/nodes",
-  summary: "List nodes",
-  request: { query: PageQuery },
-  responses: { 200: jsonOf(NodePage, "A page"), ...PROBLEMS },
-});
-
-const getNode = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "Describe a node",
-  request: { params: NodePath },
-  responses: { 200: jsonOf(Node, "The node"), ...PROBLEMS },
-});
-
-const removeNode = createRoute({
-  tags,
-  method: "delete",
-  path,
-  summary: "Remove a node from the cluster",
-  description: "Moves the node's replicas to other nodes, then removes it. " +
-    "`acceptLoss` declares a failed node lost, along with any data that has no other replica.",
-  request: {
-    params: NodePath,
-    query: z.object({ acceptLoss: z.enum(["true", "false"]).default("false") }),
-  },
-  responses: { 202: jsonOf(Node, "The removal has started"), ...PROBLEMS },
-});
-
 /** The result of `POST /v1/cluster/secret-rotations`. */
 export const SecretRotation = z.object({
   generation: count.describe("Number of rotations since the cluster was created"),
@@ -208,16 +146,6 @@ export const SecretRotation = z.object({
 
 /** See {@link SecretRotation}. */
 export type SecretRotation = z.infer<typeof SecretRotation>;
-
-const rotateSecret = createRoute({
-  tags,
-  method: "post",
-  path: "/v1/cluster/secret-rotations",
-  summary: "Rotate the cluster secret",
-  description: "Invalidates earlier join tokens and the secret on the disks of removed nodes. " +
-    "No connection is interrupted. Removing a node rotates the secret automatically.",
-  responses: { 200: jsonOf(SecretRotation, "The secret was rotated"), ...PROBLEMS },
-});
 
 /** The result of `POST /v1/backup/folders`. */
 export const BackupFolder = z.object({
@@ -228,115 +156,129 @@ export const BackupFolder = z.object({
 /** See {@link BackupFolder}. */
 export type BackupFolder = z.infer<typeof BackupFolder>;
 
-const createBackupFolder = createRoute({
-  tags,
-  method: "post",
-  path: "/v1/backup/folders",
-  summary: "Move the backup to a new prefix",
-  description: "Use it if a clone of this cluster writes to the same backup. " +
-    "This cluster stops writing to the old prefix, and copies its segments to the new one.",
-  responses: { 202: jsonOf(BackupFolder, "The move has started"), ...PROBLEMS },
-});
+/** The node and cluster routes. */
+export const NODE_ROUTES: readonly Route[] = [
+  route("GET /v1/cluster", {
+    summary: "Get an overview of the cluster",
+    response: jsonOf(Cluster, "Nodes, latest segments and problems"),
+  }, describeCluster),
 
-/** Creates the node and cluster routes. */
-export function nodeRoutes(): App {
-  const app = newApp();
-  app.openapi(getCluster, async (context) => {
-    const broker = context.var.access.broker();
-    const { clock, listener } = context.env.session.client;
-    const [local, overview, { statuses, nodes }] = await Promise.all([
-      broker.status(),
-      broker.overview(),
-      describeNodes(broker, listener),
-    ]);
-    const { partitions, recent, segments, topics, unhealthy, unhealthyCount, urgentCount } =
-      overview;
-    const problems = problemsOf({
-      queriedNode: local,
-      statuses: statuses.values(),
-      nodes,
-      partitions: unhealthy,
-      misplaced: overview.misplaced,
-      expectedNodes: overview.expectedNodes,
-      notBackedUp: overview.notBackedUp,
-    });
-    problems.push(...await oldTransactions(broker, statuses.values()));
-    if (overview.isRestored) problems.push(RESTORED_NOTE);
-    const omitted = unhealthyCount - unhealthy.length;
-    if (omitted > 0) {
-      const text = `${omitted} more partitions have problems`;
-      problems.push({
-        severity: urgentCount > unhealthy.length ? "warning" : "note",
-        text,
-        advice: "Fix the listed problems first. Most have the same cause",
-      });
-    }
-    return context.json({
-      id: local.clusterId,
-      time: new Date(clock.wallMs()).toISOString(),
-      servedBy: local.id,
-      expectedNodes: overview.expectedNodes,
-      nodes: nodes.map((node) => nodeOf(node, statuses.get(node.id))),
-      topicCount: topics,
-      partitionCount: partitions,
-      segmentCount: segments,
-      problems,
-      backup: backupLine([...statuses.values()]),
-      backgroundJobs: [...statuses.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
-      tieredStorage: [
-        ...verificationLines([...statuses.values()]),
-        ...tieredStorageLines(local.tieredStorage),
-      ],
-      segments: recent.map(segmentsOf),
-    }, 200);
-  });
-  app.openapi(expectNodes, async (context) => {
-    await context.var.access.broker().expectNodes(context.req.valid("json").count);
-    return context.body(null, 204);
-  });
-  app.openapi(getLocalNode, async (context) => {
-    return context.json(LocalNode.parse(await context.var.access.broker().status()), 200);
-  });
-  app.openapi(listNodes, async (context) => {
-    const { listener } = context.env.session.client;
-    const { statuses, nodes } = await describeNodes(context.var.access.broker(), listener);
-    const page = pageOf(
+  route("PUT /v1/cluster/expected-nodes", {
+    summary: "Set the expected number of nodes",
+    description: "With fewer nodes, segments count as under-replicated. " +
+      "The number increases when nodes join. Lower it after permanently removing nodes.",
+    json: ExpectedNodes,
+    response: noContent("The number was set"),
+  }, ({ broker, json }) => broker.expectNodes(json.count)),
+
+  route("GET /v1/node", {
+    summary: "Describe this node",
+    response: jsonOf(LocalNode, "The node's local view"),
+  }, async ({ broker }) => LocalNode.parse(await broker.status())),
+
+  route("GET /v1/nodes", {
+    summary: "List nodes",
+    query: PageQuery,
+    response: jsonOf(NodePage, "A page"),
+  }, async (call) => {
+    const { nodes } = await describeNodes(call);
+    const { items, paging } = pageOf(
       nodes,
       ({ id }) => `${id}`.padStart(ID_DIGITS, "0"),
-      context.req.valid("query"),
+      call.query,
     );
-    const items = page.items.map((node) => nodeOf(node, statuses.get(node.id)));
-    return context.json({ ...page.paging, nodes: items }, 200);
+    return { ...paging, nodes: items };
+  }),
+
+  route("GET /v1/nodes/{id}", {
+    summary: "Describe a node",
+    params: NodePath,
+    response: jsonOf(Node, "The node"),
+  }, (call) => findNode(call, call.params.id)),
+
+  route("DELETE /v1/nodes/{id}", {
+    summary: "Remove a node from the cluster",
+    description: "Moves the node's replicas to other nodes, then removes it. " +
+      "`acceptLoss` declares a failed node lost, along with any data that has no other replica.",
+    params: NodePath,
+    query: z.object({ acceptLoss: z.enum(["true", "false"]).default("false") }),
+    response: jsonOf(Node, "The removal has started", 202),
+  }, async (call) => {
+    const { broker, params: { id }, query } = call;
+    await findNode(call, id);
+    await broker.removeNode(id, { acceptLoss: query.acceptLoss === "true" });
+    return await findNode(call, id);
+  }),
+
+  route("POST /v1/cluster/secret-rotations", {
+    summary: "Rotate the cluster secret",
+    description: "Invalidates earlier join tokens and the secret on the disks of removed nodes. " +
+      "No connection is interrupted. Removing a node rotates the secret automatically.",
+    response: jsonOf(SecretRotation, "The secret was rotated"),
+  }, ({ broker }) => broker.rotateSecret()),
+
+  route("POST /v1/backup/folders", {
+    summary: "Move the backup to a new prefix",
+    description: "Use it if a clone of this cluster writes to the same backup. " +
+      "This cluster stops writing to the old prefix, and copies its segments to the new one.",
+    response: jsonOf(BackupFolder, "The move has started", 202),
+  }, ({ broker }) => broker.moveBackup()),
+];
+
+async function describeCluster(call: RouteCall): Promise<Cluster> {
+  const { broker, session: { client: { clock } } } = call;
+  const [local, overview, { statuses, nodes }] = await Promise.all([
+    broker.status(),
+    broker.overview(),
+    describeNodes(call),
+  ]);
+  const { partitions, recent, segments, topics, unhealthy, unhealthyCount, urgentCount } = overview;
+  const problems = problemsOf({
+    queriedNode: local,
+    statuses,
+    nodes,
+    partitions: unhealthy,
+    misplaced: overview.misplaced,
+    expectedNodes: overview.expectedNodes,
+    notBackedUp: overview.notBackedUp,
   });
-  app.openapi(getNode, async (context) => {
-    const { listener } = context.env.session.client;
-    const { id } = context.req.valid("param");
-    return context.json(await findNode(context.var.access.broker(), { id, listener }), 200);
-  });
-  app.openapi(removeNode, async (context) => {
-    const broker = context.var.access.broker();
-    const { listener } = context.env.session.client;
-    const { id } = context.req.valid("param");
-    await findNode(broker, { id, listener });
-    const acceptLoss = context.req.valid("query").acceptLoss === "true";
-    await broker.removeNode(id, { acceptLoss });
-    return context.json(await findNode(broker, { id, listener }), 202);
-  });
-  app.openapi(rotateSecret, async (context) => {
-    return context.json(await context.var.access.broker().rotateSecret(), 200);
-  });
-  app.openapi(createBackupFolder, async (context) => {
-    return context.json(await context.var.access.broker().moveBackup(), 202);
-  });
-  return app;
+  problems.push(...await oldTransactions(broker, statuses));
+  if (overview.isRestored) problems.push(RESTORED_NOTE);
+  const omitted = unhealthyCount - unhealthy.length;
+  if (omitted > 0) {
+    const text = `${omitted} more partitions have problems`;
+    problems.push({
+      severity: urgentCount > unhealthy.length ? "warning" : "note",
+      text,
+      advice: "Fix the listed problems first. Most have the same cause",
+    });
+  }
+  return {
+    id: local.clusterId,
+    time: new Date(clock.wallMs()).toISOString(),
+    servedBy: local.id,
+    expectedNodes: overview.expectedNodes,
+    nodes,
+    topicCount: topics,
+    partitionCount: partitions,
+    segmentCount: segments,
+    problems,
+    backup: backupLine(statuses),
+    backgroundJobs: statuses.toSorted((a, b) => a.id - b.id).flatMap(jobsOf),
+    tieredStorage: [
+      ...verificationLines(statuses),
+      ...tieredStorageLines(local.tieredStorage),
+    ],
+    segments: recent.map(segmentsOf),
+  };
 }
 
 /** Reports long-running transactions. The coordinator may be unavailable, so it is queried only if there are any. */
 async function oldTransactions(
   broker: Broker,
-  statuses: Iterable<NodeStatus>,
+  statuses: readonly NodeStatus[],
 ): Promise<ClusterProblem[]> {
-  const old = [...statuses].flatMap((each) => each.openTransactions)
+  const old = statuses.flatMap((each) => each.openTransactions)
     .find(({ openMs }) => openMs >= OLD_TRANSACTION_MS);
   if (old === undefined) return [];
   return await broker.openTransactions().then(transactionProblems, (error) => [{
@@ -347,24 +289,17 @@ async function oldTransactions(
   }]);
 }
 
-interface NodesView {
-  nodes: readonly NodeReport[];
-  statuses: ReadonlyMap<number, NodeStatus>;
+/** Returns all nodes, and the statuses of those that responded. */
+async function describeNodes({ broker, session: { client: { listener } } }: RouteCall) {
+  const [reports, statuses] = await Promise.all([broker.nodes(listener), broker.allStatuses()]);
+  const nodes = reports.map((node) => nodeOf(node, statuses.find(({ id }) => id === node.id)));
+  return { nodes, statuses };
 }
 
-async function describeNodes(broker: Broker, listener: number): Promise<NodesView> {
-  const [nodes, statuses] = await Promise.all([broker.nodes(listener), broker.allStatuses()]);
-  return { nodes, statuses: new Map(statuses.map((one) => [one.id, one])) };
-}
-
-async function findNode(
-  broker: Broker,
-  { id, listener }: { id: number; listener: number },
-): Promise<Node> {
-  const { statuses, nodes } = await describeNodes(broker, listener);
-  const node = nodes.find((node) => node.id === id);
+async function findNode(call: RouteCall, id: number): Promise<Node> {
+  const node = (await describeNodes(call)).nodes.find((node) => node.id === id);
   if (node === undefined) throw new HttpError(404, "unknownNode", `node ${id} not found`);
-  return nodeOf(node, statuses.get(id));
+  return node;
 }
 
 function nodeOf(node: NodeReport, status: NodeStatus | undefined): Node {

@@ -57,7 +57,7 @@ export function parsePageCursor(text: string, topic: TopicDescription): Selectio
 }
 
 /** Returns the partitions to read. @throws {HttpError} */
-export function partitionsOf(topic: TopicDescription, partition: number | undefined): number[] {
+function partitionsOf(topic: TopicDescription, partition: number | undefined): number[] {
   const all = topic.partitions.map(({ index }) => index);
   if (partition !== undefined) {
     if (all.includes(partition)) return [partition];
@@ -75,41 +75,36 @@ export function partitionsOf(topic: TopicDescription, partition: number | undefi
   );
 }
 
-/** Returns the last stable offset of each partition. */
-export function endsOf(
-  broker: Broker,
-  topic: TopicDescription,
-  partitions: readonly number[],
-): Promise<ReadOffsets> {
-  return pagePositionsBy(partitions, async (partition) => {
-    return (await broker.offsets(partitionName(topic.name, partition), topic.topicId)).stable;
-  });
+/** The query parameters that select a starting point. */
+export interface StartQuery {
+  readonly after?: string | undefined;
+  readonly before?: string | undefined;
+  readonly offset?: number | undefined;
+  readonly partition?: number | undefined;
+  readonly time?: string | undefined;
 }
 
-/** Returns each partition's first offset at or after a time. @throws {HttpError} */
-export function pagePositionsAt(
+/** Returns the starting point of a read. The default is the last stable offset. @throws {HttpError} */
+export async function startOf(
   broker: Broker,
   topic: TopicDescription,
-  { partitions, time }: { partitions: readonly number[]; time: string },
-): Promise<ReadOffsets> {
-  const timeMs = timeMsOf(time);
-  if (Number.isNaN(timeMs)) {
-    const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
-    throw new HttpError(400, "invalidRequest", detail);
-  }
-  return pagePositionsBy(partitions, async (partition) => {
-    const name = partitionName(topic.name, partition);
-    const found = await broker.offsetAt(name, timeMs);
+  { after, before, offset, partition, time }: StartQuery,
+): Promise<Selection> {
+  const cursor = after ?? before;
+  if (cursor !== undefined) return parsePageCursor(cursor, topic);
+  const startOffsetOf = async (name: string) => {
+    const found = time === undefined ? null : await broker.offsetAt(name, parseTime(time));
     return found?.offset ?? (await broker.offsets(name, topic.topicId)).stable;
-  });
+  };
+  const places = partitionsOf(topic, partition).map(async (index) =>
+    [index, offset ?? await startOffsetOf(partitionName(topic.name, index))] as const
+  );
+  return { places: new Map(await Promise.all(places)), isAllPartitions: partition === undefined };
 }
 
-async function pagePositionsBy(
-  partitions: readonly number[],
-  offsetOf: (partition: number) => Promise<number>,
-): Promise<ReadOffsets> {
-  const places = await Promise.all(
-    partitions.map(async (partition) => [partition, await offsetOf(partition)] as const),
-  );
-  return new Map(places);
+function parseTime(time: string): number {
+  const timeMs = timeMsOf(time);
+  if (!Number.isNaN(timeMs)) return timeMs;
+  const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
+  throw new HttpError(400, "invalidRequest", detail);
 }

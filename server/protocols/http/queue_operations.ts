@@ -4,12 +4,12 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import type { SeekTarget } from "../../features/queues/mod.ts";
 import { timeText } from "./message_json.ts";
 import { HttpError } from "./problems.ts";
-import { QUEUE_PATH, QueueParams } from "./queues.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { QueueParams } from "./queues.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, integer, only, PARTITION_MAX, time } from "./schemas.ts";
 
 /** The result of a purge. */
@@ -69,85 +69,53 @@ export const DeadLetterPage = z.object({
 }).openapi("DeadLetterPage");
 export type DeadLetterPage = z.infer<typeof DeadLetterPage>;
 
-const tags = ["Queues"];
 const offset = integer(0, Number.MAX_SAFE_INTEGER);
 
-const purge = createRoute({
-  tags,
-  method: "post",
-  path: `${QUEUE_PATH}/purge`,
-  summary: "Purge all waiting and delayed jobs",
-  description: "Acquired jobs, dead letters and the topic are not affected.",
-  request: { params: QueueParams },
-  responses: { 200: jsonOf(QueuePurge, "The purge is durable"), ...PROBLEMS },
-});
+/** The administrative queue routes. */
+export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
+  route("POST /v1/topics/{topic}/queues/{queue}/purge", {
+    summary: "Purge all waiting and delayed jobs",
+    description: "Acquired jobs, dead letters and the topic are not affected.",
+    params: QueueParams,
+    response: jsonOf(QueuePurge, "The purge is durable"),
+  }, async ({ broker, params }) => ({ purged: await broker.queues.purge(params) })),
 
-const seek = createRoute({
-  tags,
-  method: "post",
-  path: `${QUEUE_PATH}/seek`,
-  summary: "Seek a queue to an offset or a time",
-  description:
-    "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
-  request: { params: QueueParams, body: { required: true, ...contentOf(QueueSeek) } },
-  responses: { 200: jsonOf(QueueChanges, "The old and new offsets"), ...PROBLEMS },
-});
+  route("POST /v1/topics/{topic}/queues/{queue}/seek", {
+    summary: "Seek a queue to an offset or a time",
+    description:
+      "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
+    params: QueueParams,
+    json: QueueSeek,
+    response: jsonOf(QueueChanges, "The old and new offsets"),
+  }, async ({ broker, json, params }) => {
+    const { dryRun: isDryRun = false, partition = null } = json;
+    const target = { to: targetOf(json), partition, isDryRun };
+    return { changes: await broker.queues.seek(params, target) };
+  }),
 
-const listDeadLetters = createRoute({
-  tags,
-  method: "get",
-  path: `${QUEUE_PATH}/dead-letters`,
-  summary: "List dead letters",
-  description:
-    "Lists the dead letters in the queue's current `errors.deadletterqueue.topic.name` that have not been redriven.",
-  request: {
+  route("GET /v1/topics/{topic}/queues/{queue}/dead-letters", {
+    summary: "List dead letters",
+    description:
+      "Lists the dead letters in the queue's current `errors.deadletterqueue.topic.name` that have not been redriven.",
     params: QueueParams,
     query: z.object({ from: offset.default(0).describe("`next` from the previous page") }),
-  },
-  responses: { 200: jsonOf(DeadLetterPage, "A page"), ...PROBLEMS },
-});
-
-const redriveSingle = createRoute({
-  tags,
-  method: "post",
-  path: `${QUEUE_PATH}/dead-letters/{offset}/redrive`,
-  summary: "Redrive one dead letter",
-  request: { params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }) },
-  responses: { 204: { description: "The job is available again" }, ...PROBLEMS },
-});
-
-/** Creates the administrative queue routes. */
-export function queueOperationRoutes(): App {
-  const app = newApp();
-  app.openapi(purge, async (context) => {
-    const { queues } = context.var.access.broker();
-    return context.json({ purged: await queues.purge(context.req.valid("param")) }, 200);
-  });
-  app.openapi(seek, async (context) => {
-    const { queues } = context.var.access.broker();
-    const body = context.req.valid("json");
-    const { dryRun: isDryRun = false, partition = null } = body;
-    const changes = await queues.seek(context.req.valid("param"), {
-      to: targetOf(body),
-      partition,
-      isDryRun,
-    });
-    return context.json({ changes }, 200);
-  });
-  app.openapi(listDeadLetters, async (context) => {
-    const { queues } = context.var.access.broker();
-    const page = await queues.deadLetters(context.req.valid("param"), context.req.valid("query"));
+    response: jsonOf(DeadLetterPage, "A page"),
+  }, async ({ broker, params, query }) => {
+    const page = await broker.queues.deadLetters(params, query);
     const deadLetters = page.deadLetters.map(({ timestampMs, ...deadLetter }) => ({
       ...deadLetter,
       time: timeText(timestampMs),
     }));
-    return context.json({ ...page, deadLetters }, 200);
-  });
-  app.openapi(redriveSingle, async (context) => {
-    const { queues } = context.var.access.broker();
-    const { offset: deadLetterOffset, ...name } = context.req.valid("param");
-    const outcome = await queues.redriveSingle(name, { deadLetterOffset });
-    if (outcome === "done") return context.body(null, 204);
+    return { ...page, deadLetters };
+  }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/dead-letters/{offset}/redrive", {
+    summary: "Redrive one dead letter",
+    params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
+    response: noContent("The job is available again"),
+  }, async ({ broker, params: { offset: deadLetterOffset, ...name } }) => {
+    const outcome = await broker.queues.redriveSingle(name, { deadLetterOffset });
+    if (outcome === "done") return;
     if (outcome === "deleted") {
       const detail =
         `cannot redrive dead letter ${deadLetterOffset}: the original message was deleted from ${name.topic}`;
@@ -156,9 +124,8 @@ export function queueOperationRoutes(): App {
     const detail =
       `no dead letter at offset ${deadLetterOffset} in queue ${name.queue}: check whether it was already redriven`;
     throw new HttpError(404, "unknownDeadLetter", detail);
-  });
-  return app;
-}
+  }),
+];
 
 function targetOf(seek: QueueSeek): SeekTarget {
   if ("offset" in seek) return { offset: seek.offset };

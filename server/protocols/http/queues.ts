@@ -6,7 +6,7 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import type { Broker } from "../../broker/mod.ts";
 import { parseSettings } from "../../common/mod.ts";
 import { MessageReader } from "../../records/mod.ts";
@@ -25,7 +25,7 @@ import {
 import { type LargeValueSink, Message, messageJson, timeText } from "./message_json.ts";
 import { pageBytes, reservePageBytes } from "./messages.ts";
 import { HttpError, problemOf } from "./problems.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
   count,
   integer,
@@ -156,9 +156,7 @@ export const PendingMessages = z.object({ jobs: z.array(PendingMessage) }).opena
 );
 export type PendingMessages = z.infer<typeof PendingMessages>;
 
-/** The path of a queue. */
-export const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
-/** The parameters of {@link QUEUE_PATH}. */
+/** The queue's path parameters. */
 export const QueueParams = z.object({
   topic: TopicName,
   queue: z.string().min(1).max(QUEUE_NAME_CHARS_MAX).openapi({ example: "senders" }),
@@ -167,58 +165,58 @@ const receipts = listOf(z.string().regex(RECEIPT, "expected a receipt returned b
   .refine(({ length }) => length <= JOBS_MAX, `expected at most ${JOBS_MAX} receipts`);
 const reason = z.string().optional()
   .describe(`Stored in the dead letter, truncated to ${REASON_CHARS_MAX} characters`);
+const JOB_RESULTS = jsonOf(JobResults, "The durable result for each receipt");
 
-const tags = ["Queues"];
-const path = QUEUE_PATH, params = QueueParams;
+/** The queue routes. */
+export const QUEUE_ROUTES: readonly Route[] = [
+  route("GET /v1/queues", {
+    summary: "List queues by topic and name",
+    query: PageQuery,
+    response: jsonOf(QueuePage, "A page"),
+  }, async ({ broker: { queues }, query }) => {
+    const all = (await queues.list()).map(({ name: queue, topic }) => ({ queue, topic }));
+    // A space sorts before every character of a topic name, so the key preserves the order.
+    const { items, paging } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
+    return { ...paging, queues: (await queues.reports(items)).map(queueOf) };
+  }),
 
-const listQueues = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/queues",
-  summary: "List queues by topic and name",
-  request: { query: PageQuery },
-  responses: { 200: jsonOf(QueuePage, "A page"), ...PROBLEMS },
-});
+  route("GET /v1/topics/{topic}/queues/{queue}", {
+    summary: "Describe a queue",
+    params: QueueParams,
+    response: jsonOf(QueueDetails, "The queue"),
+  }, ({ broker, params }) => detailsOf(broker, params)),
 
-const getQueue = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "Describe a queue",
-  request: { params },
-  responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
-});
+  route("PUT /v1/topics/{topic}/queues/{queue}", {
+    summary: "Create a queue or change its settings",
+    description: "Settings are shared by all queues with the same name, across topics.",
+    params: QueueParams,
+    json: only({ settings: SettingChanges }),
+    response: jsonOf(QueueDetails, "The queue"),
+  }, async ({ access, broker, json, params: name }) => {
+    const settingEntries = Object.entries(json.settings);
+    const changes = parseSettings(GROUP_SETTINGS, settingEntries);
+    // Check the ACLs first, so that a denied request changes nothing.
+    access.must("read", "group", name.queue);
+    access.must("read", "topic", name.topic);
+    await broker.firstOffset(name.topic);
+    if (settingEntries.length > 0) await broker.queues.configure(name.queue, changes);
+    await broker.queues.create(name, OF_HTTP);
+    return await detailsOf(broker, name);
+  }),
 
-const putQueue = createRoute({
-  tags,
-  method: "put",
-  path,
-  summary: "Create a queue or change its settings",
-  description: "Settings are shared by all queues with the same name, across topics.",
-  request: { params, body: { required: true, ...contentOf(only({ settings: SettingChanges })) } },
-  responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
-});
+  route("DELETE /v1/topics/{topic}/queues/{queue}", {
+    summary: "Delete a queue",
+    description:
+      "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
+    params: QueueParams,
+    response: noContent("The queue was deleted"),
+  }, ({ broker, params }) => broker.queues.delete(params, { withSettings: true })),
 
-const deleteQueue = createRoute({
-  tags,
-  method: "delete",
-  path,
-  summary: "Delete a queue",
-  description:
-    "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
-  request: { params },
-  responses: { 204: { description: "The queue was deleted" }, ...PROBLEMS },
-});
-
-const take = createRoute({
-  tags,
-  method: "post",
-  path: `${path}/take`,
-  summary: "Acquire jobs with a lease",
-  description:
-    "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
-  request: {
-    params,
+  route("POST /v1/topics/{topic}/queues/{queue}/take", {
+    summary: "Acquire jobs with a lease",
+    description:
+      "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
+    params: QueueParams,
     query: z.object({
       count: integer(1, JOBS_MAX).default(1).describe("Maximum number of jobs to acquire"),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a job"),
@@ -229,164 +227,15 @@ const take = createRoute({
         "The worker's name in reports. Default: the client's address",
       ),
     }),
-  },
-  responses: { 200: jsonOf(Jobs, "The jobs; empty if the wait timed out"), ...PROBLEMS },
-});
-
-function acknowledgeRoute<
-  const Action extends Acknowledgement["action"],
-  More extends z.ZodRawShape,
->(
-  action: Action,
-  { more, summary }: { summary: string; more: More },
-) {
-  return createRoute({
-    tags,
-    method: "post",
-    path: `${path}/${action}`,
-    summary,
-    request: { params, body: { required: true, ...contentOf(only({ receipts, ...more })) } },
-    responses: { 200: jsonOf(JobResults, "The durable result for each receipt"), ...PROBLEMS },
-  });
-}
-
-const accept = acknowledgeRoute("accept", { summary: "Acknowledge completed jobs", more: {} });
-const release = acknowledgeRoute("release", {
-  summary: "Release jobs for another delivery attempt",
-  more: {
-    reason,
-    delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's backoff"),
-    started: z.boolean().optional().describe(
-      "false if the worker has not started these jobs. No attempt is counted, and no default delay applies",
-    ),
-  },
-});
-const reject = acknowledgeRoute("reject", {
-  summary: "Reject and dead-letter jobs",
-  more: { reason },
-});
-const extend = acknowledgeRoute("extend", {
-  summary: "Renew the leases of jobs",
-  more: {
-    leaseMs: count.min(1).max(LEASE_MS_MAX).optional().describe("New lease duration, from now"),
-  },
-});
-
-const redriveMessages = createRoute({
-  tags,
-  method: "post",
-  path: `${path}/redrive`,
-  summary: "Redrive dead letters",
-  description:
-    "Makes their messages available again, in this queue only. A deleted message is appended again.",
-  request: { params },
-  responses: { 200: jsonOf(RedriveResult, "The result of the redrive"), ...PROBLEMS },
-});
-
-const listJobs = createRoute({
-  tags,
-  method: "get",
-  path: `${path}/jobs`,
-  summary: "List pending jobs",
-  description:
-    "Returns the first ten jobs in each state. If hundreds are delayed, most are only counted.",
-  request: {
-    params,
-    query: z.object({
-      partition: integer(0, PARTITION_MAX).optional().describe("Default: the first four with jobs"),
-    }),
-  },
-  responses: { 200: jsonOf(PendingMessages, "The jobs"), ...PROBLEMS },
-});
-
-const decide = createRoute({
-  tags,
-  method: "post",
-  path: `${path}/jobs/{partition}/{offset}/{action}`,
-  summary: "Release or reject a pending job",
-  description:
-    "Requires no receipt. `release` makes the job available immediately. `reject` dead-letters it.",
-  request: {
-    params: params.extend({
-      partition: integer(0, PARTITION_MAX),
-      offset: integer(0, Number.MAX_SAFE_INTEGER),
-      action: z.enum(["release", "reject"]),
-    }),
-  },
-  responses: { 204: { description: "The change is durable" }, ...PROBLEMS },
-});
-
-/** Creates the queue routes. */
-export function queueRoutes(): App {
-  const app = newApp();
-  app.openapi(listQueues, async (context) => {
-    const { queues } = context.var.access.broker();
-    const all = (await queues.list()).map(({ name: queue, topic }) => ({ queue, topic }));
-    const query = context.req.valid("query");
-    // A space sorts before every character of a topic name, so the key preserves the order.
-    const { items, paging } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
-    return context.json({ ...paging, queues: (await queues.reports(items)).map(queueOf) }, 200);
-  });
-  app.openapi(getQueue, async (context) => {
-    const name = context.req.valid("param");
-    return context.json(await detailsOf(context.var.access.broker(), name), 200);
-  });
-  app.openapi(putQueue, async (context) => {
-    const name = context.req.valid("param");
-    const broker = context.var.access.broker();
-    const settingEntries = Object.entries(context.req.valid("json").settings);
-    const changes = parseSettings(GROUP_SETTINGS, settingEntries);
-    // Check the ACLs first, so that a denied request changes nothing.
-    context.var.access.must("read", "group", name.queue);
-    context.var.access.must("read", "topic", name.topic);
-    await broker.firstOffset(name.topic);
-    if (settingEntries.length > 0) await broker.queues.configure(name.queue, changes);
-    await broker.queues.create(name, OF_HTTP);
-    return context.json(await detailsOf(broker, name), 200);
-  });
-  app.openapi(deleteQueue, async (context) => {
-    const { queues } = context.var.access.broker();
-    await queues.delete(context.req.valid("param"), { withSettings: true });
-    return context.body(null, 204);
-  });
-  app.openapi(redriveMessages, async (context) => {
-    const { queues } = context.var.access.broker();
-    return context.json(await queues.redriveMessages(context.req.valid("param")), 200);
-  });
-  app.openapi(listJobs, async (context) => {
-    const { queues } = context.var.access.broker();
-    const { partition = null } = context.req.valid("query");
-    const found = await queues.unfinished(context.req.valid("param"), partition);
-    const jobs = found.map(({ dueMs, timestampMs, ...job }) => (
-      { ...job, dueTime: timeText(dueMs ?? -1), time: timeText(timestampMs) }
-    ));
-    return context.json({ jobs }, 200);
-  });
-  app.openapi(decide, async (context) => {
-    const { action, offset, ...target } = context.req.valid("param");
-    const { queues } = context.var.access.broker();
-    if (await queues.decide(target, offset, action)) return context.body(null, 204);
-    const text =
-      `message ${offset} of ${target.topic}/${target.partition} is not among the listed pending jobs of queue ${target.queue}`;
-    throw new HttpError(409, "leaseLost", text);
-  });
-  addWorkerRoutes(app);
-  return app;
-}
-
-function addWorkerRoutes(app: App): void {
-  app.openapi(take, async (context) => {
+    response: jsonOf(Jobs, "The jobs; empty if the wait timed out"),
+  }, async ({ broker: { queues }, closed, context, largeValues, params: name, query, session }) => {
     // Reject a body, which the other worker routes have. Ignoring it would silently drop `waitMs`.
     if (Number(context.req.header("content-length")) > "{}".length) {
       const detail = "take accepts no body: use query parameters, as in take?count=10&waitMs=5000";
       throw new HttpError(400, "invalidRequest", detail);
     }
-    const { session } = context.env;
     const { client } = session;
-    const name = context.req.valid("param");
-    const { count, leaseMs = null, waitMs, worker } = context.req.valid("query");
-    const { queues } = context.var.access.broker();
-    const closed = context.req.raw.signal;
+    const { count, leaseMs = null, waitMs, worker } = query;
     const holder = queues.newLeaseHolder();
     const acquired = await queues.take({
       queue: name.queue,
@@ -402,50 +251,103 @@ function addWorkerRoutes(app: App): void {
       signals: [closed, session.finishing],
     });
     if (acquired.length > 0) reservePageBytes(client, closed);
-    const jobs = acquired.flatMap((messages) =>
-      jobsOf(messages, { holder, largeValues: context.env.largeValues })
-    );
+    const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));
     const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, OF_HTTP);
     const isolated = acquired.some(({ deliveryMax }) => deliveryMax === 1);
     const afterExpiry = acquired.some(({ isAfterExpiry }) => isAfterExpiry);
-    const response = { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, isolated, afterExpiry };
-    return context.json(response, 200);
-  });
-  app.openapi(accept, async (context) => {
-    const acknowledgement = { ...context.req.valid("json"), action: "accept" as const };
-    return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
-      200,
-    );
-  });
-  app.openapi(release, async (context) => {
-    const { started = true, delayMs: ms, ...rest } = context.req.valid("json");
-    const acknowledgement = {
-      ...rest,
-      ms,
-      action: started ? "release" as const : "return" as const,
-    };
-    return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
-      200,
-    );
-  });
-  app.openapi(reject, async (context) => {
-    const acknowledgement = { ...context.req.valid("json"), action: "reject" as const };
-    return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
-      200,
-    );
-  });
-  app.openapi(extend, async (context) => {
-    const { leaseMs: ms, receipts } = context.req.valid("json");
-    const acknowledgement = { receipts, ms, action: "extend" as const };
-    return context.json(
-      await acknowledge(context.var.access.broker(), context.req.valid("param"), acknowledgement),
-      200,
-    );
-  });
-}
+    return { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, isolated, afterExpiry };
+  }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/accept", {
+    summary: "Acknowledge completed jobs",
+    params: QueueParams,
+    json: only({ receipts }),
+    response: JOB_RESULTS,
+  }, ({ broker, json, params }) => acknowledge(broker, params, { ...json, action: "accept" })),
+
+  route(
+    "POST /v1/topics/{topic}/queues/{queue}/release",
+    {
+      summary: "Release jobs for another delivery attempt",
+      params: QueueParams,
+      json: only({
+        receipts,
+        reason,
+        delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's backoff"),
+        started: z.boolean().optional().describe(
+          "false if the worker has not started these jobs. No attempt is counted, and no default delay applies",
+        ),
+      }),
+      response: JOB_RESULTS,
+    },
+    ({ broker, json: { delayMs: ms, started = true, ...rest }, params }) =>
+      acknowledge(broker, params, { ...rest, ms, action: started ? "release" : "return" }),
+  ),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/reject", {
+    summary: "Reject and dead-letter jobs",
+    params: QueueParams,
+    json: only({ receipts, reason }),
+    response: JOB_RESULTS,
+  }, ({ broker, json, params }) => acknowledge(broker, params, { ...json, action: "reject" })),
+
+  route(
+    "POST /v1/topics/{topic}/queues/{queue}/extend",
+    {
+      summary: "Renew the leases of jobs",
+      params: QueueParams,
+      json: only({
+        receipts,
+        leaseMs: count.min(1).max(LEASE_MS_MAX).optional().describe("New lease duration, from now"),
+      }),
+      response: JOB_RESULTS,
+    },
+    ({ broker, json: { leaseMs: ms, receipts }, params }) =>
+      acknowledge(broker, params, { receipts, ms, action: "extend" }),
+  ),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/redrive", {
+    summary: "Redrive dead letters",
+    description:
+      "Makes their messages available again, in this queue only. A deleted message is appended again.",
+    params: QueueParams,
+    response: jsonOf(RedriveResult, "The result of the redrive"),
+  }, ({ broker, params }) => broker.queues.redriveMessages(params)),
+
+  route("GET /v1/topics/{topic}/queues/{queue}/jobs", {
+    summary: "List pending jobs",
+    description:
+      "Returns the first ten jobs in each state. If hundreds are delayed, most are only counted.",
+    params: QueueParams,
+    query: z.object({
+      partition: integer(0, PARTITION_MAX).optional().describe("Default: the first four with jobs"),
+    }),
+    response: jsonOf(PendingMessages, "The jobs"),
+  }, async ({ broker, params, query }) => {
+    const found = await broker.queues.unfinished(params, query.partition ?? null);
+    const jobs = found.map(({ dueMs, timestampMs, ...job }) => (
+      { ...job, dueTime: timeText(dueMs ?? -1), time: timeText(timestampMs) }
+    ));
+    return { jobs };
+  }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/jobs/{partition}/{offset}/{action}", {
+    summary: "Release or reject a pending job",
+    description:
+      "Requires no receipt. `release` makes the job available immediately. `reject` dead-letters it.",
+    params: QueueParams.extend({
+      partition: integer(0, PARTITION_MAX),
+      offset: integer(0, Number.MAX_SAFE_INTEGER),
+      action: z.enum(["release", "reject"]),
+    }),
+    response: noContent("The change is durable"),
+  }, async ({ broker, params: { action, offset, ...target } }) => {
+    if (await broker.queues.decide(target, offset, action)) return;
+    const text =
+      `message ${offset} of ${target.topic}/${target.partition} is not among the listed pending jobs of queue ${target.queue}`;
+    throw new HttpError(409, "leaseLost", text);
+  }),
+];
 
 function jobsOf(
   acquired: Taken,
@@ -487,14 +389,9 @@ async function acknowledge(
         results[index] = { receipt: receipts[index]!, code, detail };
       };
       try {
-        const acknowledgement = group.map((each) => each.acknowledgement);
-        const done = await queues.acknowledge(
-          { queue: name.queue, topic: name.topic, partition },
-          acknowledgement,
-          {
-            isAllOrNothing: false,
-          },
-        );
+        const target = { queue: name.queue, topic: name.topic, partition };
+        const acknowledgements = group.map((each) => each.acknowledgement);
+        const done = await queues.acknowledge(target, acknowledgements, { isAllOrNothing: false });
         const lost = done.includes(false) && new HttpError(409, "leaseLost", LEASE_LOST);
         if (lost) group.forEach(({ index }, at) => done[at] || fail(index, lost));
       } catch (error) {
@@ -508,29 +405,17 @@ async function acknowledge(
 }
 
 function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
-  const {
-    dead,
-    deadLetters,
-    delayed,
-    archiving,
-    isFull,
-    lost,
-    problem,
-    retried,
-    acquired,
-    waiting,
-  } = report;
   return {
-    waiting,
-    acquired,
-    delayed,
-    archiving,
-    deadLetters,
-    retried,
-    dead,
-    lost,
-    isFull,
-    problem,
+    waiting: report.waiting,
+    acquired: report.acquired,
+    delayed: report.delayed,
+    archiving: report.archiving,
+    deadLetters: report.deadLetters,
+    retried: report.retried,
+    dead: report.dead,
+    lost: report.lost,
+    isFull: report.isFull,
+    problem: report.problem,
     oldestTime: timeText(report.oldestMs ?? -1),
   };
 }

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import { REPLICATION_FACTOR_MAX, UnknownTopicError } from "../../common/mod.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, only, TopicPath } from "./schemas.ts";
 
 /** A topic's replication factor and the progress of its latest reassignment. */
@@ -22,46 +22,28 @@ const ReplicationChange = only({
   replicationFactor: z.int().min(1).max(REPLICATION_FACTOR_MAX),
 }).openapi("ReplicationChange");
 
-const ROUTE = { tags: ["Topics"], path: "/v1/topics/{topic}/replication" };
-
-const getReplication = createRoute({
-  ...ROUTE,
-  method: "get",
-  summary: "Get the replication factor",
-  request: { params: TopicPath },
-  responses: { 200: jsonOf(Replication, "The replication factor and progress"), ...PROBLEMS },
-});
-
-const setReplication = createRoute({
-  ...ROUTE,
-  method: "put",
-  summary: "Change the replication factor",
-  request: { params: TopicPath, body: { required: true, ...contentOf(ReplicationChange) } },
-  responses: {
-    204: { description: "Replicas are placed automatically and copied in the background" },
-    ...PROBLEMS,
-  },
-});
-
-/** Creates the replication routes. */
-export function replicationRoutes(): App {
-  const app = newApp();
-  app.openapi(getReplication, async (context) => {
-    const { topic } = context.req.valid("param");
-    const [found] = await context.var.access.broker().reassignments([topic]);
+/** The replication routes. */
+export const REPLICATION_ROUTES: readonly Route[] = [
+  route("GET /v1/topics/{topic}/replication", {
+    summary: "Get the replication factor",
+    params: TopicPath,
+    response: jsonOf(Replication, "The replication factor and progress"),
+  }, async ({ broker, params: { topic } }) => {
+    const [found] = await broker.reassignments([topic]);
     if (found === undefined) throw new UnknownTopicError(topic);
     const { assignedPartitions, inProgress, replicationFactor } = found;
-    return context.json({
+    return {
       replicationFactor,
       assignedPartitions,
       partitionsInProgress: inProgress.length,
       segmentsToCopy: inProgress.reduce((sum, { segmentsToCopy }) => sum + segmentsToCopy, 0),
-    }, 200);
-  });
-  app.openapi(setReplication, async (context) => {
-    const target = { ...context.req.valid("json"), assignments: null };
-    await context.var.access.broker().reassign(context.req.valid("param").topic, target);
-    return context.body(null, 204);
-  });
-  return app;
-}
+    };
+  }),
+
+  route("PUT /v1/topics/{topic}/replication", {
+    summary: "Change the replication factor",
+    params: TopicPath,
+    json: ReplicationChange,
+    response: noContent("Replicas are placed automatically and copied in the background"),
+  }, ({ broker, json, params }) => broker.reassign(params.topic, { ...json, assignments: null })),
+];

@@ -12,6 +12,8 @@ import { HttpError } from "./problems.ts";
 
 /** Media type of JSON. */
 export const JSON_TYPE = "application/json";
+/** Media type of binary data, such as a raw message value or record batches. */
+export const BYTES_TYPE = "application/octet-stream";
 /** Media type of a line stream, which has no size limit. */
 export const LINES_TYPE = "application/x-ndjson";
 

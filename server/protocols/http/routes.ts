@@ -1,14 +1,19 @@
 /**
- * Helpers for all routes: the context type, response descriptions, and validation errors.
+ * Defines HTTP routes. A route has a specification, which validates its requests and generates `/openapi.json`, and a
+ * handler, which translates the request to broker calls.
  *
  * @module
  */
 
-import { OpenAPIHono, z } from "@hono/zod-openapi";
+import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
+import type { Context } from "hono";
 import type { Access } from "../../auth/mod.ts";
+import type { Broker } from "../../broker/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
-import { HttpError, Problem, problemResponse } from "./problems.ts";
+import type { HttpParts } from "./open_http.ts";
+import { HttpError, Problem, PROBLEM_TYPE, problemResponse } from "./problems.ts";
+import { BYTES_TYPE } from "./request_body.ts";
 
 /** The context of a handler. */
 export interface AppEnv {
@@ -19,6 +24,94 @@ export interface AppEnv {
 
 /** The application or a sub-application. */
 export type App = OpenAPIHono<AppEnv>;
+
+/** The context of one request, which a handler receives along with the validated input. */
+export interface RouteCall {
+  readonly context: Context<AppEnv>;
+  readonly parts: HttpParts;
+  readonly session: HttpSession;
+  readonly largeValues: LargeValueSink;
+  readonly access: Access;
+  /** The broker, which checks the client's ACLs. */
+  readonly broker: Broker;
+  /** Aborts when the response is sent or the client disconnects. */
+  readonly closed: AbortSignal;
+}
+
+/** The documentation and the schemas of a route. */
+interface RouteSpec {
+  readonly summary: string;
+  readonly description?: string;
+  readonly params?: z.ZodObject;
+  readonly query?: z.ZodObject;
+  readonly headers?: z.ZodObject;
+  /** A required JSON body. Use `body` for other media types. */
+  readonly json?: z.ZodType;
+  readonly body?: NonNullable<NonNullable<RouteConfig["request"]>["body"]>;
+  /** The successful response. Other fields are those of an OpenAPI response. */
+  readonly response: { status: 200 | 201 | 202 | 204; description: string };
+}
+
+type UntypedInput = { out: Record<"param" | "query" | "header" | "json", never> };
+
+type InputOf<Spec extends RouteSpec> = {
+  readonly [Part in "params" | "query" | "headers" | "json"]: z.output<Spec[Part]>;
+};
+
+/** A handler returns the value of a JSON response, and a `Response` for other media types. */
+type ResultOf<Spec> = Spec extends JsonContent<infer Schema> ? z.output<Schema>
+  : Spec extends { status: 204 } ? unknown
+  : Response;
+
+/** Registers a route in the application. `tag` is its section in the OpenAPI document. */
+export type Route = (app: App, options: { parts: HttpParts; tag: string }) => void;
+
+/** Defines a route. `endpoint` is the method and the path, such as `GET /v1/topics/{topic}`. */
+export function route<Spec extends RouteSpec>(
+  endpoint: `${Uppercase<RouteConfig["method"]>} /${string}`,
+  spec: Spec,
+  handle: (
+    call: RouteCall & InputOf<Spec>,
+  ) => ResultOf<Spec["response"]> | Promise<ResultOf<Spec["response"]>>,
+): Route {
+  const [method, path] = endpoint.split(" ") as [string, string];
+  const { summary, description, json, response: { status, ...response }, ...request } = spec;
+  const body = json ? { required: true, ...contentOf(json) } : spec.body;
+  const config = {
+    method: method.toLowerCase() as RouteConfig["method"],
+    path,
+    summary,
+    ...description && { description },
+    request: { ...request, ...body && { body } },
+    responses: { [status]: response, ...PROBLEMS },
+  };
+  return (app, { parts, tag }) =>
+    app.openapi<RouteConfig>({ tags: [tag], ...config }, async (context: Context<AppEnv>) => {
+      const result = await handle(callOf(context, parts) as RouteCall & InputOf<Spec>);
+      if (status === 204) return context.body(null, status);
+      return result instanceof Response ? result : context.json(result, status);
+    });
+}
+
+function callOf(
+  context: Context<AppEnv, string, UntypedInput>,
+  parts: HttpParts,
+): RouteCall & InputOf<RouteSpec> {
+  const { env: { largeValues, session }, req } = context, access = context.get("access");
+  return {
+    context,
+    parts,
+    session,
+    largeValues,
+    access,
+    broker: access.broker(),
+    closed: req.raw.signal,
+    params: req.valid("param"),
+    query: req.valid("query"),
+    headers: req.valid("header"),
+    json: req.valid("json"),
+  };
+}
 
 /** Creates an application without routes. */
 export function newApp(): App {
@@ -66,10 +159,13 @@ export function parametersOf(app: App): ReadonlyMap<string, readonly string[]> {
   return parameters;
 }
 
+/** A JSON body. */
+export interface JsonContent<Schema> {
+  content: { "application/json": { schema: Schema } };
+}
+
 /** Describes a JSON body. */
-export function contentOf<Schema>(
-  schema: Schema,
-): { content: { "application/json": { schema: Schema } } } {
+export function contentOf<Schema>(schema: Schema): JsonContent<Schema> {
   return { content: { "application/json": { schema } } };
 }
 
@@ -77,14 +173,22 @@ export function contentOf<Schema>(
 export function jsonOf<Schema>(
   schema: Schema,
   description: string,
-): { description: string } & ReturnType<typeof contentOf<Schema>> {
-  return { description, ...contentOf(schema) };
+  status: 200 | 201 | 202 = 200,
+): JsonContent<Schema> & { description: string; status: typeof status } {
+  return { status, description, ...contentOf(schema) };
 }
+
+/** Describes a response without a body. */
+export function noContent(description: string): { description: string; status: 204 } {
+  return { status: 204, description };
+}
+
+/** The content of a binary request or response. */
+export const BINARY_CONTENT = {
+  [BYTES_TYPE]: { schema: { type: "string", format: "binary" } },
+} as const;
 
 /** The error response of every route. */
 export const PROBLEMS = {
-  default: {
-    description: "Problem details",
-    content: { "application/problem+json": { schema: Problem } },
-  },
+  default: { description: "Problem details", content: { [PROBLEM_TYPE]: { schema: Problem } } },
 } as const;

@@ -1,28 +1,33 @@
 import assert from "node:assert/strict";
-import { createRoute, z } from "@hono/zod-openapi";
-import { contentOf, newApp } from "./routes.ts";
+import { z } from "@hono/zod-openapi";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { testAccess } from "../../../tests/helpers/protocols/mod.ts";
+import type { HttpParts } from "./open_http.ts";
+import { newApp, noContent, route } from "./routes.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { AppendQuery } from "./messages.ts";
 
 /** Returns the API's error detail for a request with this query and body. */
 async function detailOf(query: string, body: unknown): Promise<string> {
   const app = newApp();
-  const request = {
+  app.use((context, next) => {
+    context.set("access", testAccess({}));
+    return next();
+  });
+  const register = route("POST /", {
+    summary: "Validate",
     query: AppendQuery,
-    body: { ...contentOf(z.union([NewMessage, z.array(NewMessage)])), required: true },
-  };
-  const responses = { 200: { description: "" } };
-  app.openapi(
-    createRoute({ method: "post", path: "/", request, responses }),
-    (context) => context.body(null, 200),
-  );
+    json: z.union([NewMessage, z.array(NewMessage)]),
+    response: noContent("The request is valid"),
+  }, () => {});
+  register(app, { parts: fake<HttpParts>({}), tag: "Test" });
   const headers = { "Content-Type": "application/json" };
   const response = await app.request(`/${query}`, {
     method: "POST",
     headers,
     body: JSON.stringify(body),
-  });
-  return response.status === 200 ? "" : (await response.json()).detail;
+  }, {});
+  return response.status === 204 ? "" : (await response.json()).detail;
 }
 
 Deno.test("newApp() returns human-readable validation errors", async () => {

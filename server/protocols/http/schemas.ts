@@ -114,7 +114,7 @@ export function pageOf<Item>(
   sorted: readonly Item[],
   nameOf: (item: Item) => string,
   { after = "", limit, search = "" }: z.infer<typeof PageQuery>,
-): { items: readonly Item[]; paging: { total: number; next: string | null } } {
+): { items: Item[]; paging: { total: number; next: string | null } } {
   const matching = sorted.filter((item) => nameOf(item).includes(search));
   const rest = after === "" ? matching : matching.filter((item) => nameOf(item) > after);
   const next = rest.length > limit ? nameOf(rest[limit - 1]!) : null;

@@ -4,11 +4,11 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import type { Broker, SelectedTopics, TopicDescription } from "../../broker/mod.ts";
 import { parseSettings, type PartitionRow, UnknownTopicError } from "../../common/mod.ts";
 import { isCompacted, partitionName, retentionIn, TOPIC_SETTINGS } from "../../metadata/mod.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
   changeOf,
   count,
@@ -126,126 +126,79 @@ const DeletionQuery = z.object({
   before: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first message to keep"),
 });
 
-const tags = ["Topics"];
-
-const listTopics = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/topics",
-  summary: "List topics by name",
-  request: { query: PageQuery },
-  responses: { 200: jsonOf(TopicPage, "A page"), ...PROBLEMS },
-});
-
-const getTopic = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/topics/{topic}",
-  summary: "Describe a topic",
-  request: { params: TopicPath },
-  responses: { 200: jsonOf(TopicDetails, "The topic"), ...PROBLEMS },
-});
-
-const createTopic = createRoute({
-  tags,
-  method: "post",
-  path: "/v1/topics",
-  summary: "Create a topic",
-  request: { body: { required: true, ...contentOf(NewTopic) } },
-  responses: {
-    201: jsonOf(
-      z.union([TopicDetails, CreatedTopic]),
-      "The topic, or only its name if the caller is not authorized to describe it",
-    ),
-    ...PROBLEMS,
-  },
-});
-
-const changeTopic = createRoute({
-  tags,
-  method: "patch",
-  path: "/v1/topics/{topic}",
-  summary: "Update a topic",
-  request: { params: TopicPath, body: { required: true, ...contentOf(TopicChange) } },
-  responses: { 200: jsonOf(TopicDetails, "The topic"), ...PROBLEMS },
-});
-
-const deleteTopic = createRoute({
-  tags,
-  method: "delete",
-  path: "/v1/topics/{topic}",
-  summary: "Delete a topic",
-  request: { params: TopicPath, query: TopicIdQuery },
-  responses: { 204: { description: "The topic and its messages were deleted" }, ...PROBLEMS },
-});
-
-const deleteMessages = createRoute({
-  tags,
-  method: "delete",
-  path: "/v1/topics/{topic}/messages",
-  summary: "Delete messages before an offset",
-  request: { params: TopicPath, query: DeletionQuery },
-  responses: { 200: jsonOf(TopicDetails, "The topic after the deletion"), ...PROBLEMS },
-});
-
-/** Creates the topic routes. */
-export function topicRoutes(): App {
-  const app = newApp();
-  app.openapi(listTopics, async (context) => {
-    const { after = "", limit, search = "" } = context.req.valid("query");
-    const broker = context.var.access.broker();
+/** The topic routes. */
+export const TOPIC_ROUTES: readonly Route[] = [
+  route("GET /v1/topics", {
+    summary: "List topics by name",
+    query: PageQuery,
+    response: jsonOf(TopicPage, "A page"),
+  }, async ({ broker, query: { after = "", limit, search = "" } }) => {
     const { hasMore, topics, total } = await broker.selectTopics({ after, limit, search });
     const stored = broker.storedBytes();
     const next = hasMore ? topics.at(-1)!.description.name : null;
-    return context.json(
-      { topics: topics.map((topic) => topicOf(topic, stored)), total, next },
-      200,
-    );
-  });
-  app.openapi(getTopic, async (context) => {
-    const { topic } = context.req.valid("param");
-    return context.json(await detailsOf(context.var.access.broker(), topic), 200);
-  });
-  app.openapi(createTopic, async (context) => {
-    const { name, partitions = null, settings = {} } = context.req.valid("json");
-    const broker = context.var.access.broker();
+    return { topics: topics.map((topic) => topicOf(topic, stored)), total, next };
+  }),
+
+  route("GET /v1/topics/{topic}", {
+    summary: "Describe a topic",
+    params: TopicPath,
+    response: jsonOf(TopicDetails, "The topic"),
+  }, ({ broker, params }) => detailsOf(broker, params.topic)),
+
+  route("POST /v1/topics", {
+    summary: "Create a topic",
+    json: NewTopic,
+    response: jsonOf(
+      z.union([TopicDetails, CreatedTopic]),
+      "The topic, or only its name if the caller is not authorized to describe it",
+      201,
+    ),
+  }, async ({ access, broker, context, json: { name, partitions = null, settings = {} } }) => {
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings));
     await broker.createTopic(name, { partitions, settings: changes });
     // Use a relative URL, because a proxy may serve the node under a path prefix.
     context.header("location", `topics/${name}`);
-    const isVisible = context.var.access.may("describe", "topic", name);
-    return context.json(isVisible ? await detailsOf(broker, name) : { name }, 201);
-  });
-  app.openapi(changeTopic, async (context) => {
-    const { topic } = context.req.valid("param");
-    const { partitions, settings } = context.req.valid("json");
-    const broker = context.var.access.broker();
+    return access.may("describe", "topic", name) ? await detailsOf(broker, name) : { name };
+  }),
+
+  route("PATCH /v1/topics/{topic}", {
+    summary: "Update a topic",
+    params: TopicPath,
+    json: TopicChange,
+    response: jsonOf(TopicDetails, "The topic"),
+  }, async ({ broker, json: { partitions, settings }, params: { topic } }) => {
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
-    const known = await requireTopic(broker, topic);
-    const added = known.partitions.length === partitions ? undefined : partitions;
+    const current = await requireTopic(broker, topic);
+    const added = current.partitions.length === partitions ? undefined : partitions;
     // Adding partitions is irreversible, so do it last, after every other step has succeeded.
     if (added !== undefined) await broker.addPartitions(topic, added, { validateOnly: true });
     if (settings !== undefined) await broker.changeSettings(topic, changes);
     if (added !== undefined) await broker.addPartitions(topic, added);
-    return context.json(await detailsOf(broker, topic), 200);
-  });
-  app.openapi(deleteTopic, async (context) => {
-    const broker = context.var.access.broker();
-    const { name } = await requireTopic(broker, context.req.valid("param").topic);
+    return await detailsOf(broker, topic);
+  }),
+
+  route("DELETE /v1/topics/{topic}", {
+    summary: "Delete a topic",
+    params: TopicPath,
+    query: TopicIdQuery,
+    response: noContent("The topic and its messages were deleted"),
+  }, async ({ broker, params, query }) => {
+    const { name } = await requireTopic(broker, params.topic);
     // ⛔ Don't default to the locally known id. It may be stale, and belong to an earlier topic of the same name.
-    await broker.deleteTopic(name, context.req.valid("query").id ?? null);
-    return context.body(null, 204);
-  });
-  app.openapi(deleteMessages, async (context) => {
-    const { topic } = context.req.valid("param");
-    const { before, partition } = context.req.valid("query");
-    const broker = context.var.access.broker();
-    const name = partitionIn(topic, partition);
-    await broker.deleteRecords(await broker.partitions.onlyOf(name), before);
-    return context.json(await detailsOf(broker, topic), 200);
-  });
-  return app;
-}
+    await broker.deleteTopic(name, query.id ?? null);
+  }),
+
+  route("DELETE /v1/topics/{topic}/messages", {
+    summary: "Delete messages before an offset",
+    params: TopicPath,
+    query: DeletionQuery,
+    response: jsonOf(TopicDetails, "The topic after the deletion"),
+  }, async ({ broker, params: { topic }, query }) => {
+    const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
+    await broker.deleteRecords(partition, query.before);
+    return await detailsOf(broker, topic);
+  }),
+];
 
 /** @throws {UnknownTopicError} */
 export async function requireTopic(broker: Broker, topic: string): Promise<TopicDescription> {

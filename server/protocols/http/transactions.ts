@@ -5,13 +5,14 @@
  */
 
 import { createHash } from "node:crypto";
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import { TooLargeError } from "../../../storage/mod.ts";
 import type { TransactionsReport } from "../../common/mod.ts";
 import { BatchWriter } from "../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import {
   type AppendParts,
+  appendPartsOf,
   encodeHttpBatch,
   keyReusedError,
   partitionFor,
@@ -19,9 +20,8 @@ import {
 } from "./appends.ts";
 import { GroupName } from "./groups.ts";
 import { messageOf, NewMessage } from "./message_json.ts";
-import type { HttpParts } from "./open_http.ts";
 import { HttpError } from "./problems.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies } from "./tombstone_copies.ts";
 
@@ -95,17 +95,12 @@ export const TransactionList = z.object({ transactions: z.array(Transaction) })
   .openapi("TransactionList");
 export type TransactionList = z.infer<typeof TransactionList>;
 
-const tags = ["Transactions"];
-const path = "/v1/transactions";
-
-const commitTransaction = createRoute({
-  tags,
-  method: "post",
-  path,
-  summary: "Commit a one-shot transaction",
-  description: "Atomically appends messages to any topics and commits a group's offsets. " +
-    "If a committed offset differs from `from`, returns 409 `positionMoved` and writes nothing.",
-  request: {
+/** The transaction routes. */
+export const TRANSACTION_ROUTES: readonly Route[] = [
+  route("POST /v1/transactions", {
+    summary: "Commit a one-shot transaction",
+    description: "Atomically appends messages to any topics and commits a group's offsets. " +
+      "If a committed offset differs from `from`, returns 409 `positionMoved` and writes nothing.",
     headers: z.object({
       "idempotency-key": z.string().min(1).max(255).optional().describe(
         "A string that is unique among this user's transactions, such as a UUID. A retry of a committed " +
@@ -113,51 +108,25 @@ const commitTransaction = createRoute({
           "The cluster retains about 100,000 keys per user, for at most seven days",
       ),
     }),
-    body: { required: true, ...contentOf(NewTransaction) },
-  },
-  responses: { 200: jsonOf(CommittedTransaction, "The transaction was committed"), ...PROBLEMS },
-});
+    json: NewTransaction,
+    response: jsonOf(CommittedTransaction, "The transaction was committed"),
+  }, (call) => commit(appendPartsOf(call), call.json, call.headers["idempotency-key"] ?? null)),
 
-const listTransactions = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "List open transactions",
-  description: "Returns the oldest 1,000, oldest first, with the groups that they block.",
-  responses: { 200: jsonOf(TransactionList, "The transactions"), ...PROBLEMS },
-});
+  route("GET /v1/transactions", {
+    summary: "List open transactions",
+    description: "Returns the oldest 1,000, oldest first, with the groups that they block.",
+    response: jsonOf(TransactionList, "The transactions"),
+  }, async ({ broker }) => ({ transactions: await broker.openTransactions() as Transaction[] })),
 
-const abortTransaction = createRoute({
-  tags,
-  method: "delete",
-  path: `${path}/{producerId}`,
-  summary: "Abort an open transaction",
-  description: "Aborts the transaction and fences its producer.",
-  request: {
+  route("DELETE /v1/transactions/{producerId}", {
+    summary: "Abort an open transaction",
+    description: "Aborts the transaction and fences its producer.",
     params: z.object({
       producerId: z.string().regex(/^\d{1,19}$/, "expected a producerId from GET /v1/transactions")
         .openapi({ example: "4711" }),
     }),
-  },
-  responses: { 204: { description: "The transaction was aborted" }, ...PROBLEMS },
-});
-
-/** Creates the transaction routes. */
-export function transactionRoutes(parts: HttpParts): App {
-  const app = newApp();
-  app.openapi(commitTransaction, async (context) => {
-    const { client: { clock }, number: connection } = context.env.session;
-    const { "idempotency-key": key = null } = context.req.valid("header");
-    const appendParts = { ...parts, broker: context.var.access.broker(), clock, connection };
-    return context.json(await commit(appendParts, context.req.valid("json"), key), 200);
-  });
-  app.openapi(listTransactions, async (context) => {
-    const report = await context.var.access.broker().openTransactions();
-    return context.json({ transactions: report as Transaction[] }, 200);
-  });
-  app.openapi(abortTransaction, async (context) => {
-    const { producerId } = context.req.valid("param");
-    const broker = context.var.access.broker();
+    response: noContent("The transaction was aborted"),
+  }, async ({ broker, params: { producerId } }) => {
     const row = mustFind(await broker.openTransactions(), producerId);
     if (row.id === null) {
       for (const name of row.partitions) {
@@ -170,10 +139,8 @@ export function transactionRoutes(parts: HttpParts): App {
       const detail = `transaction ${row.id} is already committing or aborting`;
       throw new HttpError(409, "invalidTransactionState", detail);
     }
-    return context.body(null, 204);
-  });
-  return app;
-}
+  }),
+];
 
 /** Returns the producer's oldest open transaction. */
 function mustFind(report: TransactionsReport, producerId: string): TransactionsReport[number] {

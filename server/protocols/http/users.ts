@@ -4,7 +4,7 @@
  * @module
  */
 
-import { createRoute, z } from "@hono/zod-openapi";
+import { z } from "@hono/zod-openapi";
 import {
   type AclBinding as GrantedAcl,
   OPERATIONS,
@@ -13,7 +13,7 @@ import {
 } from "../../common/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { HttpError } from "./problems.ts";
-import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { changeOf, count, only, page, pageOf, PageQuery } from "./schemas.ts";
 
 /** An ACL: one operation that is allowed on a resource pattern. */
@@ -68,97 +68,57 @@ const UserPath = z.object({
   name: z.string().min(1).max(255).openapi({ example: "alice" }),
 });
 
-const tags = ["Users"];
-const path = "/v1/users/{name}";
+/** The user routes. */
+export const USER_ROUTES: readonly Route[] = [
+  route("GET /v1/users", {
+    summary: "List users by name",
+    description: "`anonymous` represents all unauthenticated clients.",
+    query: PageQuery,
+    response: jsonOf(UserPage, "A page"),
+  }, async ({ broker, query }) => {
+    const { items, paging } = pageOf(await broker.users.list(), ({ name }) => name, query);
+    return { ...paging, users: items.map(userOf) };
+  }),
 
-const listUsers = createRoute({
-  tags,
-  method: "get",
-  path: "/v1/users",
-  summary: "List users by name",
-  description: "`anonymous` represents all unauthenticated clients.",
-  request: { query: PageQuery },
-  responses: { 200: jsonOf(UserPage, "A page"), ...PROBLEMS },
-});
+  route("GET /v1/users/{name}", {
+    summary: "Describe a user",
+    params: UserPath,
+    response: jsonOf(User, "The user"),
+  }, ({ broker, params }) => findUser(broker, params.name)),
 
-const getUser = createRoute({
-  tags,
-  method: "get",
-  path,
-  summary: "Describe a user",
-  request: { params: UserPath },
-  responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
-});
-
-const putUser = createRoute({
-  tags,
-  method: "put",
-  path,
-  summary: "Create or update a user",
-  description: "Omitted fields are unchanged. A new password logs the user out. " +
-    "With `If-None-Match: *`, the request fails if the user exists.",
-  request: {
+  route("PUT /v1/users/{name}", {
+    summary: "Create or update a user",
+    description: "Omitted fields are unchanged. A new password logs the user out. " +
+      "With `If-None-Match: *`, the request fails if the user exists.",
     params: UserPath,
     headers: z.object({ "if-none-match": z.literal("*").optional() }),
-    body: { required: true, ...contentOf(UserChange) },
-  },
-  responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
-});
-
-const deleteUser = createRoute({
-  tags,
-  method: "delete",
-  path,
-  summary: "Delete a user and its ACLs",
-  request: { params: UserPath },
-  responses: { 204: { description: "The user was deleted and logged out" }, ...PROBLEMS },
-});
-
-const alterAcls = createRoute({
-  tags,
-  method: "post",
-  path: `${path}/acls`,
-  summary: "Grant and revoke ACLs",
-  request: { params: UserPath, body: { required: true, ...contentOf(AclChange) } },
-  responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
-});
-
-/** Creates the user routes. */
-export function userRoutes(): App {
-  const app = newApp();
-  app.openapi(listUsers, async (context) => {
-    const reports = await context.var.access.broker().users.list();
-    const page = pageOf(reports, ({ name }) => name, context.req.valid("query"));
-    return context.json({ ...page.paging, users: page.items.map(userOf) }, 200);
-  });
-  app.openapi(getUser, async (context) => {
-    const { name } = context.req.valid("param");
-    return context.json(await findUser(context.var.access.broker(), name), 200);
-  });
-  app.openapi(putUser, async (context) => {
-    const { name } = context.req.valid("param");
-    const { password, quota } = context.req.valid("json");
-    const broker = context.var.access.broker();
+    json: UserChange,
+    response: jsonOf(User, "The user"),
+  }, async ({ broker, headers, json: { password, quota }, params }) => {
     const change = { ...(password && { password }), ...(quota && { quota }) };
-    const mustBeNew = context.req.valid("header")["if-none-match"] !== undefined;
-    return context.json(userOf(await broker.users.put(name, change, { mustBeNew })), 200);
-  });
-  app.openapi(deleteUser, async (context) => {
-    const { name } = context.req.valid("param");
-    const broker = context.var.access.broker();
+    const mustBeNew = headers["if-none-match"] !== undefined;
+    return userOf(await broker.users.put(params.name, change, { mustBeNew }));
+  }),
+
+  route("DELETE /v1/users/{name}", {
+    summary: "Delete a user and its ACLs",
+    params: UserPath,
+    response: noContent("The user was deleted and logged out"),
+  }, async ({ broker, params: { name } }) => {
     await findUser(broker, name);
     await broker.users.remove(name);
-    return context.body(null, 204);
-  });
-  app.openapi(alterAcls, async (context) => {
-    const { name } = context.req.valid("param");
-    const broker = context.var.access.broker();
-    const { add = [], remove = [] } = context.req.valid("json");
+  }),
+
+  route("POST /v1/users/{name}/acls", {
+    summary: "Grant and revoke ACLs",
+    params: UserPath,
+    json: AclChange,
+    response: jsonOf(User, "The user"),
+  }, async ({ broker, json: { add = [], remove = [] }, params }) => {
     const change = { add: add.map(aclEntryOf), remove: remove.map(aclEntryOf) };
-    return context.json(userOf(await broker.users.alterAcls(name, change)), 200);
-  });
-  return app;
-}
+    return userOf(await broker.users.alterAcls(params.name, change));
+  }),
+];
 
 async function findUser(broker: Broker, name: string): Promise<User> {
   const report = (await broker.users.list()).find((user) => user.name === name);
