@@ -36,9 +36,13 @@ import {
 } from "../routing/watermarks.ts";
 import { filterAborted } from "./aborted_records.ts";
 import type { FetchedMessages, FetchSpec } from "./fetch_spec.ts";
-import { awaitLocalReplica } from "./follower_reads.ts";
 import { leaderEndOffsetOf, queryLeader, readLeaderSegment } from "./leader_reads.ts";
-import { readLocalReplica, readSegment } from "./segment_reads.ts";
+import {
+  awaitLocalReplica,
+  FOLLOWER_LAG_MS_MAX,
+  readLocalReplica,
+  readSegment,
+} from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -174,7 +178,7 @@ async function readOpenSegment(
   view: PartitionView,
   spec: FetchSpec,
 ): Promise<SegmentResult> {
-  const { open: segment, partition } = view, waitsForReplica = isInZone(routes, segment, spec);
+  const segment = view.open, waitsForReplica = isInZone(routes, segment, spec);
   if (spec.offset >= visibleEndOffsetOf(view, spec)) {
     if (!waitsForReplica) return await queryLeader(routes, view, spec);
     const followed = routes.followed.of(view.partition);
@@ -186,7 +190,7 @@ async function readOpenSegment(
   }
   const request = boundedRequest(view, segment, spec);
   const entries = waitsForReplica
-    ? await awaitLocalReplica(routes, { partition, segment }, request)
+    ? await readInZone(routes, request)
     : await readLocalReplica(routes, request).catch(() => null);
   if (entries === null) return await queryLeader(routes, view, spec);
   return inPartition(entries, segment, view);
@@ -209,9 +213,7 @@ async function readSealedSegment(
     return { bytes: NO_BYTES, count: 0, firstOffset: offset, highWatermark, transactions };
   }
   try {
-    const local = isInZone(routes, segment, spec)
-      ? await awaitLocalReplica(routes, { partition, segment }, request)
-      : null;
+    const local = isInZone(routes, segment, spec) ? await readInZone(routes, request) : null;
     const entries = local ?? await readSegment(routes, segment, request);
     return inPartition(entries, segment, reported);
   } catch (error) {
@@ -250,6 +252,17 @@ function inPartition(
 ): OpenSegmentRecords {
   const firstOffset = segment.baseOffset + entries.firstOffset;
   return { ...entries, firstOffset, highWatermark, transactions };
+}
+
+/** Waits for the local replica. Returns `null` if it doesn't catch up in time or can't be read. */
+function readInZone(
+  routes: Routes,
+  request: ReadRequest & BlockingMode,
+): Promise<LocatedMessages | null> {
+  return awaitLocalReplica(routes, request, FOLLOWER_LAG_MS_MAX).catch((error) => {
+    if (error instanceof WouldBlockError) throw error;
+    return null;
+  });
 }
 
 /** Whether the consumer is in this node's zone, and this node has a replica of the segment. */

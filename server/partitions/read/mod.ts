@@ -5,7 +5,6 @@
  * | ------ | -------------- |
  * | `fetch.ts` | finds the segment, and checks whether the offset is known to be committed |
  * | `leader_reads.ts` | otherwise reads from the leader, which confirms its high watermark |
- * | `follower_reads.ts` | for a consumer in this zone, waits for the local replica |
  * | `segment_reads.ts` | selects the source: the local disk, a peer or the bucket |
  * | `partitions/cache/mod.ts` | caches and prefetches ranges |
  *

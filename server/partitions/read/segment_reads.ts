@@ -14,7 +14,12 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import { type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
-import { logNameOf, openStoredLog, readMessagesBefore } from "../../replication/mod.ts";
+import {
+  logNameOf,
+  openStoredLog,
+  readMessagesBefore,
+  WouldBlockError,
+} from "../../replication/mod.ts";
 import {
   binary,
   defineService,
@@ -38,11 +43,14 @@ import {
 } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** How long a peer's read waits for a local disk write that is in progress, and how often it checks, in milliseconds. */
-const PENDING_WRITE_WAIT_MS = { max: 100, interval: 2 } as const;
-
-/** The local replica has received the message, but hasn't written it to disk yet. */
-class PendingWriteError extends UnavailableError {}
+/** Maximum time that a consumer in this zone waits for a lagging local replica, in milliseconds. */
+export const FOLLOWER_LAG_MS_MAX = 1000;
+/** The same limit for a peer's read. It is shorter, because the peer may have a nearby alternative. */
+const PEER_LAG_MS_MAX = 100;
+/** The limit for a non-blocking read. After that, the fetch continues with its other partitions. */
+const NON_BLOCKING_LAG_MS_MAX = 4;
+/** Bounds of the interval between reads of a lagging replica, in milliseconds. It grows with the lag. */
+const RETRY_MS = { min: 1, max: 50 } as const;
 
 /** Reads the replica of another node. */
 export const SEGMENT_READ_RPC = defineService("partitions", {
@@ -52,20 +60,41 @@ export const SEGMENT_READ_RPC = defineService("partitions", {
 /** Serves {@link SEGMENT_READ_RPC}. */
 export function serveSegmentReads(routes: Routes): Endpoints {
   return serve(SEGMENT_READ_RPC, {
-    read: (request) => readForPeer(routes, request),
+    read: (request) => awaitLocalReplica(routes, request, PEER_LAG_MS_MAX),
   });
 }
 
-/** Waits briefly for a pending write. Otherwise the peer would read from a replica in another zone. */
-export async function readForPeer(routes: Routes, request: ReadRequest): Promise<LocatedMessages> {
-  const deadlineMs = routes.nowMs() + PENDING_WRITE_WAIT_MS.max;
-  for (;;) {
+/**
+ * Reads the local replica as soon as it has the requested offset. A commit needs only a majority, so a replica often
+ * writes a message shortly after the commit. Reading from another replica instead could cause cross-zone traffic.
+ *
+ * The readers of a replica share one measurement of its lag. Once that reaches `lagMsMax`, none of them waits.
+ *
+ * @throws {UnavailableError} if the replica doesn't catch up in time.
+ * @throws {WouldBlockError} if the read is non-blocking and would have to wait.
+ */
+export async function awaitLocalReplica(
+  routes: Routes,
+  request: ReadRequest & BlockingMode,
+  lagMsMax: number,
+): Promise<LocatedMessages> {
+  for (const startMs = routes.nowMs();;) {
     try {
       return await readLocalReplica(routes, request);
     } catch (error) {
-      if (!(error instanceof PendingWriteError) || routes.nowMs() >= deadlineMs) throw error;
+      if (!(error instanceof UnavailableError)) throw error;
+      const localEnd = routes.segments.heldMessageCount(request), nowMs = routes.nowMs();
+      const missing = { offset: request.offset, localEnd, nowMs };
+      // Other readers can restart the shared measurement, so this read's own wait counts too.
+      const lagMs = Math.max(routes.followed.lagMs(logNameOf(request), missing), nowMs - startMs);
+      if (lagMs >= lagMsMax) throw error;
+      const pauseMs = Math.min(Math.max(lagMs / 2, RETRY_MS.min), RETRY_MS.max);
+      const retry = new Promise<void>((resolve) => routes.after(pauseMs, resolve));
+      if (request.isNonBlocking && lagMs >= NON_BLOCKING_LAG_MS_MAX) {
+        throw new WouldBlockError(retry);
+      }
+      await retry;
     }
-    await new Promise<void>((resolve) => routes.after(PENDING_WRITE_WAIT_MS.interval, resolve));
   }
 }
 
@@ -152,7 +181,7 @@ export async function readLocalReplica(
     if (!(error instanceof OutOfRangeError) || offset < log.startOffset) throw error;
   }
   // A majority may have committed a message that the local disk hasn't written yet.
-  throw new PendingWriteError(
+  throw new UnavailableError(
     `message ${offset} in segment ${request.segment} of ${request.partition} is not yet written to the local disk`,
   );
 }

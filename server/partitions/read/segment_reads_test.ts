@@ -17,9 +17,10 @@ import type { Segments } from "../../replication/mod.ts";
 import { RemoteError } from "../../rpc/mod.ts";
 import { readResponse } from "../routing/messages.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
+import { FollowedSegments } from "../routing/followed_segments.ts";
 import type { Routes } from "../routing/routes.ts";
 import { CursorSource } from "./cursor_source.ts";
-import { readForPeer, readLocalReplica, readSegment } from "./segment_reads.ts";
+import { awaitLocalReplica, readLocalReplica, readSegment } from "./segment_reads.ts";
 import { ZoneTraffic } from "../routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
@@ -80,28 +81,61 @@ Deno.test("readLocalReplica() fails for committed messages that aren't written l
   assert.equal((await readLocalReplica(routes, request)).count, 1);
 });
 
-Deno.test("readForPeer() waits for a pending write, but not for a stalled disk", async () => {
-  const clock = new SimClock();
-  let writtenAtMs = clock.nowMs() + 20;
+/** A node whose replicas have accepted 1,000 messages. The test controls the disk. */
+function nodeWithPendingWrites() {
+  const clock = new SimClock(), disk = { isWritten: false, isDeleted: false, reads: 0 };
   const log = fake<Log>({
     startOffset: 0,
-    endOffset: 1,
-    endPosition: 1,
+    endOffset: 1000,
+    endPosition: 1000,
     readFromOffset: () =>
-      clock.nowMs() >= writtenAtMs
+      (disk.reads++, disk.isWritten)
         ? Promise.resolve({ ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 })
         : Promise.reject(new OutOfRangeError("not written yet")),
   });
+  const mustHold = () => {
+    if (disk.isDeleted) throw new UnavailableError("no local replica");
+    return log;
+  };
   const routes = fake<Routes>({
     ...newReadMemory(),
-    segments: { mustHold: () => log, emitterOf: () => undefined },
+    followed: new FollowedSegments(),
+    segments: { mustHold, heldMessageCount: () => log.endOffset, emitterOf: () => undefined },
     nowMs: () => clock.nowMs(),
     after: (delayMs: number, task: () => void) => clock.after(delayMs, task),
   });
-  const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
-  assert.equal((await clock.settle(readForPeer(routes, request))).count, 1);
-  writtenAtMs = clock.nowMs() + 1000;
-  await clock.settle(assert.rejects(readForPeer(routes, request), UnavailableError));
+  /** Resolves with the outcome and the duration of a read that may wait for 100 ms. */
+  const read = async ({ offset = 0, segment = 1 } = {}) => {
+    const request = { partition: "t", segment, offset, count: 1, maxBytes: 100 };
+    const startMs = clock.nowMs();
+    const outcome = await awaitLocalReplica(routes, request, 100)
+      .then(() => "read", (error) => error.message);
+    return { outcome, waitedMs: clock.nowMs() - startMs };
+  };
+  return { clock, disk, read };
+}
+
+Deno.test("awaitLocalReplica() waits for a pending write", async () => {
+  const { clock, disk, read } = nodeWithPendingWrites();
+  clock.after(20, () => disk.isWritten = true);
+  assert.equal((await clock.settle(read())).outcome, "read");
+});
+
+Deno.test("awaitLocalReplica() stops waiting for a stalled replica, but not for other segments", async () => {
+  const { clock, disk, read } = nodeWithPendingWrites();
+  assert.match((await clock.settle(read())).outcome, /not yet written/);
+  assert.ok(disk.reads < 20, `${disk.reads} reads`);
+  assert.equal((await clock.settle(read())).waitedMs, 0);
+  assert.ok((await clock.settle(read({ segment: 2 }))).waitedMs >= 100);
+});
+
+Deno.test("awaitLocalReplica() ends in time while other readers restart the lag, or after a deletion", async () => {
+  const { clock, disk, read } = nodeWithPendingWrites();
+  for (let offset = 1; offset < 50; offset++) clock.after(10 * offset, () => void read({ offset }));
+  clock.after(30, () => disk.isDeleted = true);
+  const { outcome, waitedMs } = await clock.settle(read());
+  assert.equal(outcome, "no local replica");
+  assert.ok(waitedMs <= 150, `${waitedMs} ms`);
 });
 
 Deno.test("readSegment() tries connected nodes first", async () => {

@@ -1,6 +1,6 @@
 /**
  * Fetch from follower (KIP-392), for consumers that set `client.rack`. A node in another zone redirects the consumer to
- * a replica in the consumer's zone. That follower serves the records from its own disk (`follower_reads.ts`), and
+ * a replica in the consumer's zone. That follower serves the records from its own disk (`segment_reads.ts`), and
  * requests only the watermarks from the leader.
  *
  * @module

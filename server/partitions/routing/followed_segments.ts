@@ -7,9 +7,13 @@
  * @module
  */
 
+import { BoundedMap } from "../../common/mod.ts";
 import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { lastStableOffsetOf, type PartitionView } from "./watermarks.ts";
 import type { Watermarks } from "./messages.ts";
+
+/** Maximum number of replicas whose lag is tracked. Evicting one only restarts its measurement. */
+const LAGGING_REPLICAS_MAX = 10_000;
 
 /** The follower-read state of one open segment. */
 export class FollowedSegment {
@@ -20,8 +24,6 @@ export class FollowedSegment {
   #failures: { firstMs: number; lastMs: number } | null = null;
   /** ⛔ The high watermark and the transaction state must come from the same response. */
   #committed: Watermarks | null = null;
-  /** The committed offset that was last found missing from the local replica, and when reads started waiting for it. */
-  #lag = { offset: -1, sinceMs: 0 };
 
   constructor(number: number) {
     this.number = number;
@@ -61,20 +63,15 @@ export class FollowedSegment {
     const reported = this.#committed;
     return reported === null || isBefore(reported, view) ? view : { ...view, ...reported };
   }
-
-  /**
-   * Records that a committed offset is missing from the local replica, which ends at `localEnd`. Returns how long the
-   * replica has lagged, in milliseconds. The measurement restarts once the replica has the previously missing offset.
-   */
-  lagMs({ localEnd, nowMs, offset }: { offset: number; localEnd: number; nowMs: number }): number {
-    if (Math.min(offset, localEnd) > this.#lag.offset) this.#lag = { offset, sinceMs: nowMs };
-    return nowMs - this.#lag.sinceMs;
-  }
 }
 
-/** Owns a node's follower-read state, with at most one entry per partition. */
+/** Owns a node's follower-read state. */
 export class FollowedSegments {
   readonly #byPartition: WeakMap<PartitionInfo, FollowedSegment> = new WeakMap();
+  /** By log name: the committed offset that was last found missing, and when reads started waiting for it. */
+  readonly #lags = new BoundedMap<string, { offset: number; sinceMs: number }>(
+    LAGGING_REPLICAS_MAX,
+  );
 
   /**
    * Returns the state of the current open segment. ⛔ Get it before calling the leader, and apply the response to that
@@ -87,6 +84,21 @@ export class FollowedSegments {
     const followed = new FollowedSegment(number);
     this.#byPartition.set(partition, followed);
     return followed;
+  }
+
+  /**
+   * Records that a committed offset is missing from a local replica, which ends at `localEnd`. Returns how long the
+   * replica has lagged, in milliseconds. The measurement restarts once the replica has the previously missing offset.
+   * It is per segment, because progress in the open segment says nothing about an incomplete sealed one.
+   */
+  lagMs(
+    logName: string,
+    { localEnd, nowMs, offset }: { offset: number; localEnd: number; nowMs: number },
+  ): number {
+    const lag = this.#lags.get(logName);
+    if (lag !== undefined && Math.min(offset, localEnd) <= lag.offset) return nowMs - lag.sinceMs;
+    this.#lags.renew(logName, { offset, sinceMs: nowMs });
+    return 0;
   }
 }
 

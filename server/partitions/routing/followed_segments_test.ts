@@ -28,11 +28,11 @@ Deno.test("FollowedSegments drops a segment's state when it is sealed", () => {
   assert.equal(all.of(partition).committed, null);
 });
 
-Deno.test("FollowedSegment.lagMs() resets only when the replica has advanced", () => {
-  const followed = new FollowedSegment(1);
-  assert.equal(followed.lagMs({ offset: 5, localEnd: 5, nowMs: 100 }), 0);
-  assert.equal(followed.lagMs({ offset: 8, localEnd: 5, nowMs: 300 }), 200);
+Deno.test("FollowedSegments.lagMs() resets only when the replica has advanced", () => {
+  const followed = new FollowedSegments();
+  assert.equal(followed.lagMs("t/1", { offset: 5, localEnd: 5, nowMs: 100 }), 0);
+  assert.equal(followed.lagMs("t/1", { offset: 8, localEnd: 5, nowMs: 300 }), 200);
   // The log has accepted the message, but its disk is stalled.
-  assert.equal(followed.lagMs({ offset: 5, localEnd: 9, nowMs: 400 }), 300);
-  assert.equal(followed.lagMs({ offset: 9, localEnd: 9, nowMs: 500 }), 0);
+  assert.equal(followed.lagMs("t/1", { offset: 5, localEnd: 9, nowMs: 400 }), 300);
+  assert.equal(followed.lagMs("t/1", { offset: 9, localEnd: 9, nowMs: 500 }), 0);
 });
