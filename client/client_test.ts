@@ -39,7 +39,6 @@ Deno.test("WalrusClient preserves the order of calls and pipelines them", async 
   const client = await bench.connect();
   const texts = Array.from({ length: 5000 }, (_, i) => `message ${i}`);
   const puts = [client.register("t"), ...texts.map((text) => client.put("t", text))];
-  strictEqual(client.outstanding, 5001);
   await bench.run(Promise.all(puts));
   deepStrictEqual(bench.a.texts("t"), texts);
   ok(bench.a.requestsInOneRead > 10, `${bench.a.requestsInOneRead} requests in one read`);

@@ -51,7 +51,7 @@ export interface PartitionOffsets {
 }
 
 /** Like {@link PartitionOffsets}, but `endOffset` is `null` if the partition leader is unavailable. */
-export type KnownOffsets = Omit<PartitionOffsets, "endOffset"> & { endOffset: number | null };
+export type ListedOffsets = Omit<PartitionOffsets, "endOffset"> & { endOffset: number | null };
 
 /** The body of an offset commit request. */
 export interface OffsetCommit {
@@ -89,8 +89,8 @@ export class Consumer {
     });
   }
 
-  async offsets(name: string, group: string | undefined): Promise<KnownOffsets[]> {
-    type Response = { topicId: string; partitions: Omit<KnownOffsets, "topicId">[] };
+  async offsets(name: string, group: string | undefined): Promise<ListedOffsets[]> {
+    type Response = { topicId: string; partitions: Omit<ListedOffsets, "topicId">[] };
     const { partition, topic } = parseTopicPartition(name);
     const { partitions, topicId } = await this.#transport.send<Response>(
       `GET /v1/topics/${topic}/offsets?${queryOf({ partition, group })}`,
@@ -109,7 +109,7 @@ export class Consumer {
 }
 
 /** Returns the offsets if the end offset is known. @throws {UnavailableError} otherwise. */
-export function requireEndOffset({ endOffset, ...offsets }: KnownOffsets): PartitionOffsets {
+export function requireEndOffset({ endOffset, ...offsets }: ListedOffsets): PartitionOffsets {
   if (endOffset !== null) return { ...offsets, endOffset };
   const text = `unavailable: the leader of partition ${offsets.partition} is not responding`;
   throw new UnavailableError(text);

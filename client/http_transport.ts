@@ -19,13 +19,20 @@ import {
   UnavailableError,
 } from "./errors.ts";
 import { type ExchangeOptions, HttpConnection, type HttpResponse } from "./http_connection.ts";
-import type { KnownNode, NodeSelector } from "./node_selector.ts";
+import type { NodeSelector, NodeState } from "./node_selector.ts";
 import { errorFrom } from "./response_values.ts";
 
 /** Maximum number of pooled idle connections per node. */
 const IDLE_CONNECTIONS_MAX = 64;
 /** Maximum number of bulk requests in flight. Each needs a connection, and a topic may have 10,000 partitions. */
-const BULK_REQUESTS_MAX = 128;
+const BULK_REQUESTS_MAX = 1024;
+/** Maximum number of those that are not stalled. A healthy cluster therefore sees only this many connections. */
+const ACTIVE_BULK_REQUESTS_MAX = 128;
+/**
+ * A bulk request counts as stalled after this time. ⛔ A request for an offline partition waits for seconds. If it
+ * stayed active, such requests would starve those for healthy partitions.
+ */
+const STALLED_MS = 250;
 /** Statuses that mean the request had no effect and can go to another node. 408 closes an idle connection. */
 const STATUSES_TO_FAIL_OVER: readonly number[] = [408, 429, 503];
 /** Statuses that mean a proxy received no response from the node. */
@@ -81,10 +88,11 @@ export class HttpTransport {
   readonly #options: HttpTransportOptions;
   readonly #login: Readonly<Record<string, string>>;
   /** Idle connections per node, with the most recently used last. */
-  readonly #idle: Map<KnownNode, HttpConnection[]> = new Map();
+  readonly #idle: Map<NodeState, HttpConnection[]> = new Map();
   /** Mutating requests in flight. */
   readonly #changes: Set<Promise<unknown>> = new Set();
   readonly #bulk = new Semaphore(BULK_REQUESTS_MAX);
+  readonly #activeBulk = new Semaphore(ACTIVE_BULK_REQUESTS_MAX);
   #sweep: Timer | null = null;
   #isClosed = false;
 
@@ -121,12 +129,17 @@ export class HttpTransport {
 
   #sendBulk<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { clock, timeoutMs } = this.#options, startMs = clock.nowMs();
-    return this.#bulk.take(() => {
+    const send = async () => {
       // Count the time in the queue. Otherwise, if no node responds, each queued request would wait a full timeout.
-      if (clock.nowMs() - startMs < timeoutMs) return this.#send(request, options);
+      if (clock.nowMs() - startMs < timeoutMs) return await this.#send(request, options);
       throw new RequestTimeoutError(
         `${request} was not sent: timed out after ${timeoutMs} ms waiting for earlier requests.`,
       );
+    };
+    return this.#bulk.take(async () => {
+      let response!: Promise<T>;
+      await this.#activeBulk.take(() => untilSettledOrStalled(response = send(), clock));
+      return await response;
     });
   }
 
@@ -171,7 +184,7 @@ export class HttpTransport {
   }
 
   async #sendTo(
-    node: KnownNode,
+    node: NodeState,
     request: Uint8Array,
     options: ExchangeOptions & { shouldProbe: boolean; isIdempotent: boolean; decode: Decode },
   ): Promise<Outcome> {
@@ -189,7 +202,7 @@ export class HttpTransport {
       }
       return outcomeOf(response, { address: formatAddress(node.address), decode: options.decode });
     } finally {
-      this.#keep(node, connection);
+      this.#returnToPool(node, connection);
     }
   }
 
@@ -198,7 +211,7 @@ export class HttpTransport {
    * node responds, before a real request can be lost.
    */
   async #connect(
-    node: KnownNode,
+    node: NodeState,
     { shouldProbe, timeoutMs: requestMs }: { shouldProbe: boolean; timeoutMs: number },
   ): Promise<HttpConnection> {
     const { clock, connectTimeoutMs, network } = this.#options;
@@ -213,7 +226,7 @@ export class HttpTransport {
     return connection.isOpen ? connection : await open();
   }
 
-  #takeIdle(node: KnownNode): HttpConnection | null {
+  #takeIdle(node: NodeState): HttpConnection | null {
     const idle = this.#idle.get(node) ?? [];
     for (let connection; (connection = idle.pop()) !== undefined; connection.close()) {
       if (this.#isUsable(node, connection)) return connection;
@@ -222,13 +235,13 @@ export class HttpTransport {
   }
 
   /** Excludes long-idle connections. Load balancers drop them silently, which would cause unknown outcomes. */
-  #isUsable(node: KnownNode, { isOpen, progressMs }: HttpConnection): boolean {
+  #isUsable(node: NodeState, { isOpen, progressMs }: HttpConnection): boolean {
     return isOpen && !this.#isClosed &&
       this.#options.clock.nowMs() - progressMs < CONNECTION_IDLE_MS &&
       (progressMs > node.failedMs || this.#nodes.count === 1);
   }
 
-  #keep(node: KnownNode, connection: HttpConnection): void {
+  #returnToPool(node: NodeState, connection: HttpConnection): void {
     const idle = this.#idle.get(node) ?? [];
     if (this.#isClosed || !connection.isOpen || idle.length >= IDLE_CONNECTIONS_MAX) {
       return connection.close();
@@ -242,7 +255,7 @@ export class HttpTransport {
     this.#sweep = null;
     for (const [node, idle] of this.#idle) {
       for (const connection of idle.splice(0)) {
-        if (this.#isUsable(node, connection)) this.#keep(node, connection);
+        if (this.#isUsable(node, connection)) this.#returnToPool(node, connection);
         else connection.close();
       }
     }
@@ -255,6 +268,13 @@ export class HttpTransport {
 export function isRetriable(error: unknown): boolean {
   return error instanceof OutcomeUnknownError || error instanceof RequestTimeoutError ||
     error instanceof UnavailableError;
+}
+
+function untilSettledOrStalled(response: Promise<unknown>, clock: Clock): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.after(STALLED_MS, resolve), onSettled = () => resolve(timer.cancel());
+    response.then(onSettled, onSettled);
+  });
 }
 
 function outcomeOf(

@@ -9,7 +9,7 @@ import type { Clock } from "../world/clock.ts";
 import type { Address } from "../world/network.ts";
 
 /** A configured node address and its failure state. */
-export interface KnownNode {
+export interface NodeState {
   readonly address: Address;
   /** Time of the last failed request. Connections that have been idle since then may be broken. */
   failedMs: number;
@@ -17,7 +17,7 @@ export interface KnownNode {
 
 /** Tracks a client's preferred node. `Dispatcher` and `HttpTransport` report failures to it. */
 export class NodeSelector {
-  readonly #nodes: readonly KnownNode[];
+  readonly #nodes: readonly NodeState[];
   readonly #clock: Clock;
   #preferred = 0;
 
@@ -32,12 +32,12 @@ export class NodeSelector {
   }
 
   /** Returns all nodes, starting with the preferred one. */
-  candidates(): KnownNode[] {
+  candidates(): NodeState[] {
     return [...this.#nodes.slice(this.#preferred), ...this.#nodes.slice(0, this.#preferred)];
   }
 
   /** Records that a node is unreachable, unresponsive or unavailable. Repeated reports cause only one failover. */
-  onFailure(node: KnownNode): void {
+  onFailure(node: NodeState): void {
     node.failedMs = this.#clock.nowMs();
     if (node === this.#nodes[this.#preferred]) this.#preferred = (this.#preferred + 1) % this.count;
   }

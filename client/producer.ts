@@ -89,7 +89,7 @@ export class Producer {
     try {
       const { partitionCount, producerId } = await this.#metadataOf(topic);
       const partition = named ??
-        this.#choose({ records, lengthBytes }, { partitionCount, producerId });
+        this.#choosePartition({ records, lengthBytes }, { partitionCount, producerId });
       const path = `/v1/topics/${topic}/batches?partition=${partition}` as const;
       if (!this.#partitions.has(path)) {
         this.#partitions.set(path, new PartitionProducer(this.#parts, { path, producerId }));
@@ -125,8 +125,8 @@ export class Producer {
   }
 
   #metadataOf(topic: string): TopicMetadata["response"] {
-    const { clock, transport } = this.#parts, known = this.#topics.get(topic);
-    if (known !== undefined && clock.nowMs() < known.expiresMs) return known.response;
+    const { clock, transport } = this.#parts, cached = this.#topics.get(topic);
+    if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
     const metadata: TopicMetadata = {
       expiresMs: Infinity,
       response: retry(
@@ -140,7 +140,7 @@ export class Producer {
     return metadata.response;
   }
 
-  #choose(
+  #choosePartition(
     { lengthBytes, records }: Pick<Call, "lengthBytes" | "records">,
     { partitionCount, producerId }: Awaited<TopicMetadata["response"]>,
   ): number {

@@ -166,7 +166,7 @@ export class Queue implements AsyncIterable<Job> {
    *
    * @throws {ServerError} if the dead letter doesn't exist, or has already been redriven.
    */
-  async redriveMessages({ deadLetterOffset }: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
+  async redrive({ deadLetterOffset }: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
     await this.#parts.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
   }
 

@@ -7,7 +7,7 @@
 
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
-import { type Consumer, type Fetched, type KnownOffsets, requireEndOffset } from "./consumer.ts";
+import { type Consumer, type Fetched, type ListedOffsets, requireEndOffset } from "./consumer.ts";
 import { OffsetOutOfRangeError, TopicRecreatedError } from "./errors.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { Message, OffsetRange } from "./message_types.ts";
@@ -136,14 +136,14 @@ class Tail {
       this.#topicId = topicId ?? all[0]!.topicId;
       // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
       const start = all.some((each) => each.committedOffset !== null) ? "beginning" : from;
-      return all.map((known) => {
-        const { partition } = known, offset = known.committedOffset ?? startOf(start, known);
+      return all.map((listed) => {
+        const { partition } = listed, offset = listed.committedOffset ?? startOf(start, listed);
         // ⛔ Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
         // precedence over a corrected `from` on the next run.
-        const isInRange = offset >= known.startOffset &&
-          offset <= (known.endOffset ?? known.startOffset);
-        const committedOffset = isInRange ? known.committedOffset : offset;
-        const endOffset = follow ? Infinity : known.endOffset ?? Infinity;
+        const isInRange = offset >= listed.startOffset &&
+          offset <= (listed.endOffset ?? listed.startOffset);
+        const committedOffset = isInRange ? listed.committedOffset : offset;
+        const endOffset = follow ? Infinity : listed.endOffset ?? Infinity;
         return { partition, endOffset, fetchOffset: offset, offset, committedOffset };
       });
     });
@@ -249,12 +249,12 @@ class Tail {
   }
 }
 
-function startOf(from: TailStart, known: KnownOffsets): number {
-  if (from === "beginning") return known.startOffset;
-  if (typeof from === "object") return from[known.partition] ?? known.startOffset;
+function startOf(from: TailStart, listed: ListedOffsets): number {
+  if (from === "beginning") return listed.startOffset;
+  if (typeof from === "object") return from[listed.partition] ?? listed.startOffset;
   if (from !== "end" && from >= 0) return from;
   return Math.max(
-    known.startOffset,
-    requireEndOffset(known).endOffset + (from === "end" ? 0 : from),
+    listed.startOffset,
+    requireEndOffset(listed).endOffset + (from === "end" ? 0 : from),
   );
 }

@@ -82,7 +82,7 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
   /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
   async #rejectionOf(connection: Connection): Promise<string | null> {
     const request = new RequestWriter();
-    for (const command of this.#commands) request.addCommand(command);
+    for (const command of this.#commands) request.addTextFrame(command);
     await connection.write(request.bytes);
     const reader = new FrameReader({ maxFrameBytes: RESPONSE_BYTES_MAX });
     for (const command of this.#commands) {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { concatBytes } from "./bytes.ts";
+import { concatBytes, copyShort } from "./bytes.ts";
 
 const LINE_FEED = 0x0a;
 
@@ -32,7 +32,7 @@ export async function* readLines(
     let start = 0;
     for (let end; (end = chunk.indexOf(endByte, start)) >= 0; start = end + 1) {
       validateLength(restBytes + end - start, lengthBytesMax);
-      if (rest.length === 0) yield chunk.slice(start, end);
+      if (rest.length === 0) yield copyShort(chunk.subarray(start, end));
       else {
         rest.push(chunk.subarray(start, end));
         yield concatBytes(rest);

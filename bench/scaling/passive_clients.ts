@@ -30,7 +30,7 @@ export class PassiveClients {
   ): Promise<PassiveClients> {
     const clients = new PassiveClients();
     const writer = new RequestWriter();
-    for (let i = 0; i < DEAF_REQUESTS; i++) writer.addTopicRequest("STATE", options.topic);
+    for (let i = 0; i < DEAF_REQUESTS; i++) writer.addTextFrame(`STATE ${options.topic}`);
     const requests = writer.bytes.slice();
     for (let i = 0; i < options.count; i++) {
       const connection = await clients.#connect(address);

@@ -8,8 +8,8 @@ import { OutcomeUnknownError } from "../../client/errors.ts";
 import type { Bytes, NewMessage } from "../../client/mod.ts";
 import { FailureError } from "../common/mod.ts";
 
-/** Maximum number of messages in flight. */
-export const IN_FLIGHT_MAX = 8192;
+/** Maximum number of messages in flight. With more, their state outlives young collections, which costs more CPU. */
+export const IN_FLIGHT_MAX = 2048;
 /**
  * Maximum number of bytes in flight. It limits the number of large messages, so that a slow link can transfer them
  * within the request timeout.
@@ -33,55 +33,91 @@ export async function putMany<M extends Bytes | NewMessage>(
   messages: AsyncIterable<M>,
   { unit }: { unit: string },
 ): Promise<number> {
-  /** Pending sends, oldest first. */
-  const inFlight: Promise<void>[] = [];
-  let bytesInFlight = 0;
-  let sent = 0;
-  let acknowledged = 0;
+  const sender = new Sender(put);
+  // After a failure, don't wait for the next input, which could take hours.
+  await Promise.race([sender.sendAll(messages), sender.failed.promise]);
+  return await sender.finish(unit);
+}
+
+/**
+ * Tracks the messages of one {@link putMany} call. It uses counters instead of a promise per message: everything that
+ * is allocated for a message in flight survives garbage collections, which are the largest cost of `put`.
+ */
+class Sender<M extends Bytes | NewMessage> {
+  readonly failed = Promise.withResolvers<void>();
+  readonly #put: Put<M>;
+  #sent = 0;
+  #inFlight = 0;
+  #bytesInFlight = 0;
   /** Input numbers of the failed messages. At most `IN_FLIGHT_MAX` entries. */
-  const rejected: number[] = [];
-  let unknown: Error | null = null;
-  let failure: { number: number; error: Error } | null = null;
-  const source = messages[Symbol.asyncIterator]();
-  let stopWaiting = () => {};
-  const handleFailure = (number: number, error: Error) => {
-    if (error instanceof OutcomeUnknownError) unknown ??= error;
-    if (failure === null || number < failure.number) failure = { number, error };
-    stopWaiting();
-  };
-  /** Returns `null` at the end of the source, or after a failure. */
-  const nextMessage = () =>
-    new Promise<M | null>((resolve, reject) => {
-      // After a failure, don't wait for the next input, which could take hours.
-      stopWaiting = () => resolve(null);
-      source.next().then(({ done, value }) => resolve(done ? null : value), reject);
-    });
-  try {
-    for (let message; (message = await nextMessage()) !== null;) {
-      const length = lengthOf(message);
-      const number = ++sent;
-      bytesInFlight += length;
-      inFlight.push(
-        put(message)
-          .then(() => void acknowledged++, (error) => {
-            rejected.push(number);
-            handleFailure(number, error);
-          })
-          .finally(() => bytesInFlight -= length),
-      );
-      while (inFlight.length >= IN_FLIGHT_MAX || bytesInFlight >= BYTES_IN_FLIGHT_MAX) {
-        await inFlight.shift();
-      }
-      if (failure !== null) break;
-    }
-  } catch (error) {
-    // Reading the source failed. All earlier messages are in flight or acknowledged.
-    handleFailure(sent + 1, error as Error);
+  readonly #rejected: number[] = [];
+  #unknownOutcome: Error | null = null;
+  /** The failure with the lowest input number. */
+  #failure: { number: number; error: Error } | null = null;
+  /** Resolves when the next message is acknowledged or fails. */
+  #settled: PromiseWithResolvers<void> | null = null;
+
+  constructor(put: Put<M>) {
+    this.#put = put;
   }
-  source.return?.().catch(() => {}); // Don't await it: the source may still be waiting for input.
-  await Promise.all(inFlight);
-  if (failure !== null) throw failureOf(failure, { unit, sent, acknowledged, rejected, unknown });
-  return sent;
+
+  /** Sends messages until the source ends, or until the first failure. Never rejects. */
+  async sendAll(messages: AsyncIterable<M>): Promise<void> {
+    try {
+      for await (const message of messages) {
+        if (this.#failure !== null) return;
+        this.#send(message);
+        while (this.#inFlight >= IN_FLIGHT_MAX || this.#bytesInFlight >= BYTES_IN_FLIGHT_MAX) {
+          await (this.#settled ??= Promise.withResolvers()).promise;
+        }
+      }
+    } catch (error) {
+      // Reading the source failed. All earlier messages are in flight or acknowledged.
+      this.#handleFailure(this.#sent + 1, error as Error);
+    }
+  }
+
+  /** Waits for the messages in flight, and returns the total count. @throws {FailureError} */
+  async finish(unit: string): Promise<number> {
+    while (this.#inFlight > 0) await (this.#settled ??= Promise.withResolvers()).promise;
+    if (this.#failure === null) return this.#sent;
+    const { error, number } = this.#failure, sent = this.#sent, rejected = this.#rejected;
+    // Client errors end with a period, but server errors don't.
+    const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
+    const caveat = ` The unacknowledged ${unit}s may or may not have been written.`;
+    // Messages after the first failure may still be acknowledged, so list the numbers of all failed messages.
+    const numbers = rejected.length > 1 ? `: ${rangesText(rejected)}` : "";
+    throw new FailureError(
+      `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +
+        `${sent - rejected.length} were acknowledged and ${rejected.length} were not${numbers}.` +
+        (this.#unknownOutcome === null ? "" : caveat),
+      { cause: this.#unknownOutcome ?? error },
+    );
+  }
+
+  #send(message: M): void {
+    const length = lengthOf(message), number = ++this.#sent;
+    this.#inFlight++;
+    this.#bytesInFlight += length;
+    this.#put(message).then(() => this.#handleSettled(length), (error) => {
+      this.#rejected.push(number);
+      this.#handleFailure(number, error);
+      this.#handleSettled(length);
+    });
+  }
+
+  #handleSettled(length: number): void {
+    this.#inFlight--;
+    this.#bytesInFlight -= length;
+    this.#settled?.resolve();
+    this.#settled = null;
+  }
+
+  #handleFailure(number: number, error: Error): void {
+    if (error instanceof OutcomeUnknownError) this.#unknownOutcome ??= error;
+    if (number < (this.#failure?.number ?? Infinity)) this.#failure = { number, error };
+    this.failed.resolve();
+  }
 }
 
 /** Returns the length of the message value: bytes, or UTF-16 code units for a string. */
@@ -90,34 +126,8 @@ function lengthOf(message: Bytes | NewMessage): number {
   return message.length;
 }
 
-function failureOf(
-  failure: { number: number; error: Error },
-  rest: {
-    unit: string;
-    sent: number;
-    acknowledged: number;
-    rejected: readonly number[];
-    unknown: Error | null;
-  },
-): FailureError {
-  const { number, error } = failure;
-  const { unit, sent, acknowledged, rejected, unknown } = rest;
-  // Client errors end with a period, but server errors don't.
-  const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
-  const unsure = unknown === null
-    ? ""
-    : ` The unacknowledged ${unit}s may or may not have been written.`;
-  // Messages after the first failure may still be acknowledged, so list the numbers of all failed messages.
-  const which = rejected.length > 1 ? `: ${rangesOf(rejected)}` : "";
-  return new FailureError(
-    `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +
-      `${acknowledged} were acknowledged and ${sent - acknowledged} were not${which}.${unsure}`,
-    { cause: unknown ?? error },
-  );
-}
-
 /** Formats numbers as ranges: "3, 5 to 9". */
-function rangesOf(numbers: readonly number[]): string {
+function rangesText(numbers: readonly number[]): string {
   const ranges: { first: number; last: number }[] = [];
   for (const number of numbers.toSorted((a, b) => a - b)) {
     const range = ranges.at(-1);

@@ -2,6 +2,7 @@ import { deepStrictEqual, ok, strictEqual } from "node:assert/strict";
 import fc from "fast-check";
 import { FrameReader } from "./frame_reader.ts";
 import { FrameWriter } from "./frame_writer.ts";
+import { pushBytes } from "../../tests/helpers/text/push_bytes.ts";
 
 function framed(contents: Uint8Array[]): Uint8Array {
   const writer = new FrameWriter();
@@ -75,7 +76,7 @@ Deno.test("FrameReader returns frames larger than its buffer, including through 
   const pushed: Uint8Array[] = [];
   const reader = new FrameReader();
   for (let at = 0; at < stream.length; at += 40_000) {
-    reader.push(stream.subarray(at, at + 40_000));
+    pushBytes(reader, stream.subarray(at, at + 40_000));
     while (reader.next() === "frame") pushed.push(reader.bytes.slice(reader.start, reader.end));
   }
   deepStrictEqual(pushed, contents);
@@ -83,34 +84,34 @@ Deno.test("FrameReader returns frames larger than its buffer, including through 
 
 Deno.test("FrameReader accepts a frame of the maximum size, and rejects one byte more", () => {
   const reader = new FrameReader({ maxFrameBytes: 10 });
-  reader.push(framed([new Uint8Array(10)]));
+  pushBytes(reader, framed([new Uint8Array(10)]));
   strictEqual(reader.next(), "frame");
   strictEqual(reader.end - reader.start, 10);
-  reader.push(header(11));
+  pushBytes(reader, header(11));
   strictEqual(reader.next(), "impossible");
   strictEqual(reader.announcedBytes, 11);
 });
 
 Deno.test("FrameReader reads lengths as unsigned", () => {
   const reader = new FrameReader();
-  reader.push(header(0xffffffff));
+  pushBytes(reader, header(0xffffffff));
   strictEqual(reader.next(), "impossible");
   strictEqual(reader.announcedBytes, 0xffffffff);
 });
 
 Deno.test("FrameReader doesn't allocate memory based on the length prefix alone", () => {
   const reader = new FrameReader();
-  reader.push(header(16 * 1024 * 1024));
+  pushBytes(reader, header(16 * 1024 * 1024));
   strictEqual(reader.next(), "more");
   strictEqual(reader.isMidFrame, true);
-  reader.push(new Uint8Array(10_000));
+  pushBytes(reader, new Uint8Array(10_000));
   strictEqual(reader.next(), "more");
   ok(reader.bytes.length < 64 * 1024, `${reader.bytes.length} bytes are held for 10,004 that came`);
 });
 
 Deno.test("FrameReader replaces a large buffer when it is empty", () => {
   const reader = new FrameReader();
-  reader.push(framed([new Uint8Array(2_000_000)]));
+  pushBytes(reader, framed([new Uint8Array(2_000_000)]));
   strictEqual(reader.next(), "frame");
   reader.space();
   ok(reader.bytes.length <= 4096);

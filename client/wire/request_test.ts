@@ -5,6 +5,7 @@ import { COMMAND_NAMES, COMMANDS } from "./commands.ts";
 import { parseRequest, Request } from "./request.ts";
 import { RequestWriter } from "./request_writer.ts";
 import { splitPartition } from "./topic_name.ts";
+import { pushBytes } from "../../tests/helpers/text/push_bytes.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -138,14 +139,14 @@ Deno.test("parseRequest() accepts any bytes, and stays within its range", () => 
 Deno.test("RequestWriter and parseRequest() agree on any topic and payload", () => {
   fc.assert(fc.property(topicNames, fc.uint8Array({ maxLength: 2000 }), (topic, payload) => {
     const writer = new RequestWriter();
-    writer.addTopicRequest("REGISTER", topic);
+    writer.addTextFrame(`REGISTER ${topic}`);
     writer.addPut(topic, payload);
     writer.addPut(topic, payload);
-    writer.addTopicRequest("GET", topic);
-    writer.addTopicRequest("STATE", topic);
-    writer.addCommand("METRICS");
+    writer.addTextFrame(`GET ${topic}`);
+    writer.addTextFrame(`STATE ${topic}`);
+    writer.addTextFrame("METRICS");
     const reader = new FrameReader();
-    reader.push(writer.bytes);
+    pushBytes(reader, writer.bytes);
     const got = [];
     while (reader.next() === "frame") got.push(parse(reader.bytes.slice(reader.start, reader.end)));
     deepStrictEqual(got.map((request) => request.kind), [

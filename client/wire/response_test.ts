@@ -2,10 +2,11 @@ import { deepStrictEqual, strictEqual } from "node:assert/strict";
 import fc from "fast-check";
 import { FrameReader } from "./frame_reader.ts";
 import { parseResponse, type Response, ResponseWriter } from "./response.ts";
+import { pushBytes } from "../../tests/helpers/text/push_bytes.ts";
 
 function read(bytes: Uint8Array): Response[] {
   const reader = new FrameReader();
-  reader.push(bytes);
+  pushBytes(reader, bytes);
   const got: Response[] = [];
   while (reader.next() === "frame") got.push(parseResponse(reader.bytes, reader.start, reader.end));
   return got;

@@ -73,8 +73,8 @@ export class TopicNames {
 
   #find(bytes: Uint8Array, start: number, end: number): string {
     const hash = hashOf(bytes, start, end);
-    const known = this.#byHash.get(hash);
-    if (known !== undefined && equals(known, bytes, start, end)) return known;
+    const cached = this.#byHash.get(hash);
+    if (cached !== undefined && equals(cached, bytes, start, end)) return cached;
     const found = String.fromCharCode(...bytes.subarray(start, end));
     if (this.#byHash.size >= INTERNED_NAMES_MAX) this.#byHash.clear();
     this.#byHash.set(hash, found);

@@ -120,7 +120,7 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
     await until("it has its dead letters", async () => (await numbers()).deadLetters === 2);
     const letters = await Array.fromAsync(queue.deadLetters());
     assert.deepEqual(letters.map(({ preview }) => preview), ["a", "b"]);
-    await queue.redriveMessages(letters[1]!);
+    await queue.redrive(letters[1]!);
     assert.deepEqual(await queue.redriveAll(), { redriven: 1, deleted: 0, remaining: 0 });
     assert.equal(await queue.purge(), 3);
     for (const [position, to] of [["earliest", 0], [new Date(0), 0], [2, 2]] as const) {

@@ -129,7 +129,7 @@ export function directedCluster(
     },
     connect: async (host: string) => {
       const client = await clock.settle(SimClient.connect({ clock, network }, "client", host));
-      return (text: string) => clock.settle(client.ask((out) => out.addCommand(text)));
+      return (text: string) => clock.settle(client.ask((out) => out.addTextFrame(text)));
     },
     connectKafka: async (host = "n1") => {
       const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "client", host));

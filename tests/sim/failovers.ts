@@ -115,7 +115,7 @@ class Scene {
     const client = await this.cluster.clock.settle(
       SimClient.connect(this.cluster, "client", this.leader.host),
     );
-    return pending(client.ask((out) => out.addCommand(request)));
+    return pending(client.ask((out) => out.addTextFrame(request)));
   }
 
   /** Fetches from the initial leader, as a consumer that has read the first message. */

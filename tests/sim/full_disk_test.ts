@@ -139,7 +139,7 @@ Deno.test("When all disks are full, producers get an error, consumers continue, 
     let last = "";
     const puts = Array.from({ length: 40 }, async (_, i) => {
       const message = `${round}.${i} ${MESSAGE}`;
-      const response = await client.ask((out) => out.addCommand(`PUT t ${message}`));
+      const response = await client.ask((out) => out.addTextFrame(`PUT t ${message}`));
       if (response === "OK") taken.push(message);
       last = response;
     });

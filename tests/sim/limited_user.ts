@@ -81,7 +81,7 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
     kafkaCoordinator: () => kafka(coordinator - 1),
     text: async (client: number) => {
       const connection = await SimClient.connect(cluster, "client", hostOf(client));
-      const ask = (text: string) => connection.ask((writer) => writer.addCommand(text));
+      const ask = (text: string) => connection.ask((writer) => writer.addTextFrame(text));
       assert.equal(await ask(`AUTH ${USER} ${PASSWORD}`), "OK");
       return ask;
     },

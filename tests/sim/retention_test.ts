@@ -38,7 +38,7 @@ Deno.test("Uncommitted messages do not trigger retention", async () => {
   }
   const parts = { clock, network };
   const client = await clock.settle(SimClient.connect(parts, "client", `n${leader}`));
-  const pending = client.ask((out) => out.addCommand(`PUT t ${"y".repeat(400)}`));
+  const pending = client.ask((out) => out.addTextFrame(`PUT t ${"y".repeat(400)}`));
   await clock.runFor(1000);
   assert.equal(segments()[0]!.number, before);
 

@@ -20,7 +20,7 @@ async function threeMachines(seed: number) {
   Object.assign(shape, { maxSegmentEntries: 1_000_000, maxSegmentBytes: 1_000_000_000 });
   await cluster.start();
   const client = await clock.settle(SimClient.connect({ clock, network }, "client", "n1"));
-  const ask = (text: string) => client.ask((out) => out.addCommand(text));
+  const ask = (text: string) => client.ask((out) => out.addTextFrame(text));
   assert.match(await clock.settle(ask("REGISTER t")), /^OK/);
   const put = async (count: number) => {
     for (let n = 0; n < count; n++) assert.match(await ask(`PUT t value ${n}`), /^OK/);

@@ -180,7 +180,7 @@ function httpSample(
 function textSample(name: Command, load?: SampleLoad): SampleRequest {
   const writer = new RequestWriter();
   const command = COMMAND_SAMPLES[name];
-  writer.addCommand(load ? command.replace("plain", "busy") : command);
+  writer.addTextFrame(load ? command.replace("plain", "busy") : command);
   return { name, http: null, encode: () => writer.bytes };
 }
 

@@ -121,12 +121,12 @@ Deno.test("A removed node disconnects from its peers before it responds to its c
   await addCommand(encodeCommand(registrationOf(refuser), METADATA_FORMAT));
   const node = await restart();
   const client = await clock.settle(SimClient.connect({ clock, network }, "client", HOST));
-  await clock.settle(client.ask((out) => out.addCommand("REGISTER t")));
+  await clock.settle(client.ask((out) => out.addTextFrame("REGISTER t")));
   refuser.peers.setAddress(1, { host: HOST, port: RAFT_PORT });
   await clock.runUntil(() => refuser.peers.isConnected(1), { maxMs: 1000 });
   code = RejectionCode.removed;
   const seen: string[] = [];
-  const put = client.ask((out) => out.addCommand("PUT t value")).then(
+  const put = client.ask((out) => out.addTextFrame("PUT t value")).then(
     () => seen.push("client"),
     () => seen.push("client"),
   );
@@ -158,7 +158,7 @@ Deno.test("A metadata command that cannot be decoded is rejected before it enter
   const proposal = METADATA_RPC.propose.call(other.peers, 1, NEWER_COMMAND, { timeoutMs: 1000 });
   await assert.rejects(clock.settle(proposal), /metadata command has version/);
   const client = await clock.settle(SimClient.connect({ clock, network }, "client", HOST));
-  assert.equal(await clock.settle(client.ask((out) => out.addCommand("REGISTER t"))), "OK");
+  assert.equal(await clock.settle(client.ask((out) => out.addTextFrame("REGISTER t"))), "OK");
   client.close();
   other.close();
   await clock.settle(node.stop());

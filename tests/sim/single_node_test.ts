@@ -67,7 +67,7 @@ function callsOf({ clock, network, machine }: ReturnType<typeof makeMachine>) {
   };
   const ask = async (text: string) => {
     const client = await run(SimClient.connect({ clock, network }, "client", machine.host));
-    const response = await run(client.ask((out) => out.addCommand(text)));
+    const response = await run(client.ask((out) => out.addTextFrame(text)));
     client.close();
     return response;
   };

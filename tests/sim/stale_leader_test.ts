@@ -21,7 +21,7 @@ Deno.test("An isolated leader never reports a stale high watermark after a failo
   let isTaken = false;
   const put = async () => {
     const client = await SimClient.connect({ clock, network }, "client", others[0]!);
-    isTaken ||= await client.ask((out) => out.addCommand("PUT t second")) === "OK";
+    isTaken ||= await client.ask((out) => out.addTextFrame("PUT t second")) === "OK";
   };
   const deadlineMs = clock.nowMs() + STEP_MS_MAX;
   /** Each promise resolves to whether the old leader rejected the request for the high watermark. */
@@ -57,7 +57,7 @@ Deno.test("A consumer that reads a message before it reaches the leader's disk g
   const producer = await clock.settle(
     SimClient.connect({ clock, network }, "client", leader.host),
   );
-  const put = producer.ask((out) => out.addCommand("PUT t second"));
+  const put = producer.ask((out) => out.addTextFrame("PUT t second"));
   const reader = await connectKafka(other.host);
   const fetch = async (offset: number, waitMs = 0) =>
     (await reader.fetch("t", offset, { waitMs })).status;

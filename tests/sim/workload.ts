@@ -172,7 +172,7 @@ export class Workload {
     this.takes.push(take);
     let response: string;
     try {
-      response = await client.ask((out) => out.addTopicRequest("GET", request.topic));
+      response = await client.ask((out) => out.addTextFrame(`GET ${request.topic}`));
     } catch {
       response = "(closed)";
     }

@@ -86,7 +86,7 @@ Deno.test("A slow disk applies backpressure to clients instead of filling the no
   };
   const control = await connect();
   const register = new RequestWriter();
-  register.addTopicRequest("REGISTER", "t");
+  register.addTextFrame("REGISTER t");
   await run(control.write(register.bytes));
   await run(control.read(new Uint8Array(100)));
   const producers: Producer[] = [];

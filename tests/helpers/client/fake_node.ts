@@ -55,8 +55,8 @@ export class FakeNode {
   /** The response to `METRICS`. */
   metrics: Record<string, unknown> = { id: 1, state: "Leader" };
   readonly topics = new Map<string, FakeTopic>();
-  /** Returns the response to an HTTP request. `request` is like `GET /v1/nodes`, without the query string. */
-  httpResponse: (request: string) => string = (request) =>
+  /** Returns the response to a request such as `GET /v1/nodes` (without its query string), or `null` to stall. */
+  httpResponse: (request: string) => string | null = (request) =>
     request === "GET /v1/node"
       ? `HTTP/1.1 200 OK\r\n\r\n{"id":1,"raftLeader":1,"nodeCount":1}`
       : "HTTP/1.1 404 Not Found\r\n\r\n{}";
@@ -151,6 +151,7 @@ export class FakeNode {
     if (!isProbe) this.requests.push(request!);
     if (this.behaviour === "hung") return void await connection.read(new Uint8Array(1));
     const response = isProbe ? "HTTP/1.1 200 OK\r\n\r\nlive\n" : this.httpResponse(request!);
+    if (response === null) return void await connection.read(new Uint8Array(1));
     const closing = response.replace("\r\n", "\r\nConnection: close\r\n");
     await connection.write(new TextEncoder().encode(closing));
   }

@@ -6,6 +6,7 @@
 
 import { FrameReader, FrameWriter } from "../../../client/wire/mod.ts";
 import { assert, type Connection, type DirectConnection } from "../../../world/mod.ts";
+import { pushBytes } from "./push_bytes.ts";
 
 /** Passes each `send` to the session as one read, and collects the responses. */
 export class FakeConnection implements Connection {
@@ -107,7 +108,7 @@ export class FakeConnection implements Connection {
   }
 
   #keep(bytes: Uint8Array): void {
-    this.#reader.push(bytes);
+    pushBytes(this.#reader, bytes);
     while (this.#reader.next() === "frame") {
       this.responses.push(
         new TextDecoder().decode(this.#reader.bytes.subarray(this.#reader.start, this.#reader.end)),
