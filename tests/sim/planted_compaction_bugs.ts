@@ -51,7 +51,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     backup("has all keys"),
     {
       file: RUN,
-      from: "await this.#parts.upload({ header, replicas })",
+      from: "await this.#upload({ header, replicas })",
       to: "header && null",
     },
   ),
@@ -228,7 +228,8 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     "producer state is in the open segment before its old segment is replaced",
     {
       file: RUN,
-      from: "    await this.#parts.carryOver();\n",
+      from:
+        "    await this.#openSegment.batches.carryOver();\n    await this.#openSegment.queues.carryOver();\n",
       to: "",
     },
   ),

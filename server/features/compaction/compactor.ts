@@ -6,31 +6,22 @@
  */
 
 import { RecordBatchBuilder } from "../../../storage/mod.ts";
-import { type Logger, sleep, type Timer } from "../../../world/mod.ts";
-import type { NewLogUpload } from "../backup/mod.ts";
-import {
-  type BackgroundJob,
-  type BackgroundJobs,
-  shareBytes,
-  UnavailableError,
-} from "../../common/mod.ts";
+import { sleep, type Timer } from "../../../world/mod.ts";
+import { type BackgroundJob, UnavailableError } from "../../common/mod.ts";
 import type { StoredRecords } from "../../records/mod.ts";
 import {
-  copiesNeeded,
   isBackedUp,
   isCompacted,
-  isInternal,
   logStartOffsetOf,
   type PartitionInfo,
-  type StoredObject,
 } from "../../metadata/mod.ts";
-import { fetchPartition, type Routes } from "../../partitions/mod.ts";
-import type { Liveness, Placer } from "../../cluster/placement/mod.ts";
-import { earliestWallMs, type SegmentClock } from "../../replication/mod.ts";
+import { fetchPartition } from "../../partitions/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
+import { type CompactionContext, SWITCHED_OFF } from "./context.ts";
+import { otherReplicasFor } from "./new_log.ts";
 import { IDLE_PLAN, type Plan, planOf } from "./plan.ts";
-import { CompactionRun, type RunParts } from "./run.ts";
+import { CompactionRun } from "./run.ts";
 import { statePlanOf } from "./state_plan.ts";
 
 /** Size of one read, in bytes. Processing it blocks the main thread. */
@@ -51,60 +42,14 @@ const IDLE_MS = 30_000;
 const UPLOAD_CYCLES_MAX = 5;
 /** Maximum number of partitions per list in a report. */
 const NAMED_MAX = 20;
-const SWITCHED_OFF = "log.cleaner.io.max.bytes.per.second is 0";
 
 /** Dependencies of {@link Compactor}. */
-export interface CompactorParts extends
-  Omit<
-    RunParts,
-    | "carryLists"
-    | "seal"
-    | "carryOver"
-    | "cleaner"
-    | "keyBytesMax"
-    | "onSwapped"
-    | "others"
-    | "read"
-    | "upload"
-  > {
-  clock: SegmentClock;
-  routes: Routes;
-  liveness: Pick<Liveness, "availableNodes" | "isLive">;
-  placer: Pick<Placer, "placeNext">;
-  logger: Logger;
-  jobs: BackgroundJobs;
+export interface CompactorParts extends CompactionContext {
   /** The name of the compactor's background job. */
   jobName: string;
   startCleaner: () => CleanerThread;
   /** Returns the names of the partitions that this compactor is responsible for. */
   partitions: () => Iterable<string>;
-  /** See `NodeConfig.monitorCheckMs`. */
-  everyMs: number;
-  /** Read rate limit. 0 disables compaction. */
-  bytesPerSecond: number;
-  keyBytesMax?: number | undefined;
-  /** `null` if compaction does not wait for the backup. */
-  backup: CompactionBackup | null;
-  queues: CompactionQueues;
-}
-
-/** The queue operations that compaction needs, because queue state is stored in the segments that it rewrites. */
-export interface CompactionQueues {
-  /**
-   * Copies the queue snapshot to the open segment, together with the delay lists (the indexes of delayed messages) in
-   * the segments up to `lastSegment`. Resolves on commit.
-   */
-  carryLists(partition: string, lastSegment: number): Promise<void>;
-  /** See `StatePlanView.liveBytes`. */
-  liveBytesOf(partition: string): number | null;
-}
-
-/** The backup operations that compaction needs to keep restore points complete. */
-export interface CompactionBackup {
-  /** Interval between backup cycles, in milliseconds. */
-  readonly everyMs: number;
-  /** Uploads a compacted segment. */
-  readonly upload: (log: NewLogUpload) => Promise<StoredObject>;
 }
 
 /** Conditions that prevent this node's compacted partitions from shrinking. */
@@ -166,7 +111,7 @@ export class Compactor {
   }
 
   start(): void {
-    this.#checkIn(this.#parts.everyMs);
+    this.#checkIn(this.#parts.config.monitorCheckMs);
   }
 
   /** Handles a change to a partition's metadata, which may have sealed a segment. */
@@ -177,7 +122,7 @@ export class Compactor {
 
   /** Schedules a check, unless an earlier one is already scheduled. */
   #checkIn(delayMs: number): void {
-    const { clock, everyMs } = this.#parts;
+    const { clock, config } = this.#parts;
     const atMs = clock.nowMs() + delayMs;
     if (atMs >= this.#checkAtMs || this.#stop.signal.aborted) return;
     this.#checkAtMs = atMs;
@@ -186,7 +131,7 @@ export class Compactor {
       this.#checkAtMs = Infinity;
       await this.#job.track(this.#check());
       if (!this.#isWorking) this.#work();
-      this.#checkIn(everyMs);
+      this.#checkIn(config.monitorCheckMs);
     });
   }
 
@@ -239,9 +184,9 @@ export class Compactor {
     if (partition === undefined || led === undefined) return null;
     const isKeyed = isCompacted(partition.topic);
     if (!isKeyed && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;
-    const backup = this.#backupOf(partition);
+    const backup = isBackedUp(partition.topic) ? this.#parts.backup : null;
     const view = {
-      wallMs: earliestWallMs(clock),
+      wallMs: clock.earliestWallMs(),
       lastStableOffset: led.lastStableOffset,
       highWatermark: led.highWatermark,
       uploadDelayMs: backup === null ? undefined : UPLOAD_CYCLES_MAX * backup.everyMs,
@@ -250,10 +195,6 @@ export class Compactor {
     const plan = isKeyed ? planOf(partition, view) : null;
     const statePlan = plan?.isDue ? null : statePlanOf(partition, view);
     return statePlan === null ? plan : { ...plan ?? IDLE_PLAN, ...statePlan, isDue: true };
-  }
-
-  #backupOf({ topic }: PartitionInfo): CompactionBackup | null {
-    return isBackedUp(topic) ? this.#parts.backup : null;
   }
 
   /** Ends an abandoned run in metadata, so that the nodes delete its partial segment. */
@@ -281,9 +222,9 @@ export class Compactor {
   }
 
   async #work(): Promise<void> {
-    const { bytesPerSecond, everyMs, routes } = this.#parts;
+    const { bytesPerSecond, config, routes } = this.#parts;
     if (bytesPerSecond === 0) return;
-    const backoff = { stepMs: everyMs, doublingsMax: BACKOFF_FAILURES_MAX };
+    const backoff = { stepMs: config.monitorCheckMs, doublingsMax: BACKOFF_FAILURES_MAX };
     this.#isWorking = true;
     const due = [...this.#plans].filter(([, { isDue }]) => isDue)
       .sort(([, a], [, b]) => b.dirtyRatio - a.dirtyRatio);
@@ -298,36 +239,23 @@ export class Compactor {
   }
 
   async #compact(partition: PartitionInfo, plan: Plan): Promise<void> {
-    const { clock, keyBytesMax = shareBytes("compaction"), logger, routes, startCleaner } =
-      this.#parts;
+    const { clock, logger, startCleaner } = this.#parts;
     const { name } = partition;
-    // Look up the open segment on each use, because copying the delay lists may roll it over.
-    const first = routes.segments.led(name)!, led = () => routes.segments.led(name) ?? first;
     const startMs = clock.nowMs();
     let removedBytes = 0;
     this.#running = name;
     const compact = async () => {
-      this.#othersFor(partition); // Fail before reading if too few nodes are available.
-      const parts = {
-        ...this.#parts,
-        keyBytesMax,
+      otherReplicasFor(this.#parts, partition); // Fail before reading if too few nodes are available.
+      await new CompactionRun(this.#parts, {
+        partition,
+        plan,
         cleaner: this.#cleaner ??= startCleaner(),
         read: (range) => this.#read(partition, range),
-        carryOver: () => led().batches.carryOver().then(() => led().queues.carryOver()),
-        carryLists: (lastSegment) => this.#parts.queues.carryLists(name, lastSegment),
-        seal: () => led().seal(),
-        others: () => this.#othersFor(partition),
-        upload: async (log) => {
-          const { bytesPerSecond } = this.#parts;
-          if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
-          return await this.#backupOf(partition)?.upload({ ...log, bytesPerSecond }) ?? null;
-        },
         onSwapped: (bytes) => {
           removedBytes += bytes;
           this.#totals.removedBytes += Math.max(0, bytes);
         },
-      } satisfies RunParts;
-      await new CompactionRun(parts, partition, plan).run();
+      }).run();
       this.#totals.runs++;
       const ms = Math.round(clock.nowMs() - startMs);
       logger.log("debug", "compacted a partition", { partition: name, removedBytes, ms });
@@ -341,24 +269,6 @@ export class Compactor {
     this.#running = null;
     this.#lastRunMs = clock.nowMs();
     if (!this.#stop.signal.aborted) this.#maybeWithdraw(name);
-  }
-
-  /** Returns the other replicas for a compacted segment. @throws {UnavailableError} if too few are available. */
-  #othersFor(partition: PartitionInfo): number[] {
-    const { liveness, metadata, nodeId, placer } = this.#parts;
-    const available = liveness.availableNodes();
-    const nodes = placer.placeNext(partition, nodeId).replicas.filter((id) =>
-      available.includes(id)
-    );
-    const needed = copiesNeeded(metadata.state, partition.topic);
-    if (nodes.includes(nodeId) && nodes.length >= needed) {
-      return nodes.filter((id) => id !== nodeId);
-    }
-    throw new UnavailableError(
-      `a compacted segment needs ${needed} nodes, including node ${nodeId}; available: ${
-        available.join(", ")
-      }`,
-    );
   }
 
   async #read(
@@ -420,21 +330,4 @@ function gapOf(firstOffset: number, end: number): StoredRecords {
   const records = new RecordBatchBuilder(0);
   addGap(records, { gap: end - firstOffset, timestampMs: -1 });
   return { bytes: records.bytes, firstOffset };
-}
-
-/** Minimum free disk space for compaction, in bytes. The remaining space is reserved for appends. */
-const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
-/** Minimum for the offsets topic. Its compacted segments are small, and without compaction it would fill the disk. */
-const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
-
-/** @throws {UnavailableError} if the node has too little free disk space to continue compacting. */
-export function requireSpaceToCompact(
-  partition: string,
-  { freeBytes, nodeId }: { nodeId: number; freeBytes: number },
-): void {
-  const neededBytes = isInternal(partition) ? INTERNAL_FREE_SPACE_BYTES_MIN : FREE_SPACE_BYTES_MIN;
-  if (freeBytes >= neededBytes) return;
-  throw new UnavailableError(
-    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${neededBytes}`,
-  );
 }

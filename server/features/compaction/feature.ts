@@ -8,12 +8,8 @@ import { NODE_SETTINGS } from "../../common/mod.ts";
 import type { Feature, NodeContext } from "../contract/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import { Cleaner, type CleanerThread } from "./cleaner.ts";
-import {
-  type CompactionReport,
-  Compactor,
-  type CompactorParts,
-  requireSpaceToCompact,
-} from "./compactor.ts";
+import { type CompactionReport, Compactor, type CompactorParts } from "./compactor.ts";
+import { mustHaveCapacity } from "./new_log.ts";
 
 /** The compaction feature. */
 export interface CompactionFeature extends Feature {
@@ -29,20 +25,8 @@ export function compactionFeature(
     & Pick<CompactorParts, "backup" | "queues">
     & { startCleaner: (() => CleanerThread) | undefined },
 ): CompactionFeature {
-  const { config, measure, memory, metadata, nodeId, settings } = context;
-  const mustHaveCapacity = async (partition: string) => {
-    const freeBytes = (await measure())?.freeBytes ?? Infinity;
-    requireSpaceToCompact(partition, { nodeId, freeBytes });
-  };
-  const parts = {
-    ...context,
-    queues,
-    startCleaner,
-    mustHaveCapacity,
-    segmentBytes: config.maxSegmentBytes,
-    everyMs: config.monitorCheckMs,
-    keyBytesMax: config.bounds?.keyBytes ?? memory.bytesOf("compaction"),
-  };
+  const { metadata, settings } = context;
+  const parts = { ...context, queues, startCleaner };
   const topics = new Compactor({
     ...parts,
     jobName: "compaction",
@@ -84,6 +68,6 @@ export function compactionFeature(
       const { report } = topics;
       return { ...report, waiting: [...offsets.report.waiting, ...report.waiting] };
     },
-    mustHaveCapacity,
+    mustHaveCapacity: (partition) => mustHaveCapacity(context, partition),
   };
 }

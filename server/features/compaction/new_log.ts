@@ -4,31 +4,51 @@
  * @module
  */
 
-import type { Log, LogStore, RecordBatch } from "../../../storage/mod.ts";
+import type { Log, RecordBatch } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
-import type { TopicInfo } from "../../metadata/mod.ts";
-import {
-  isSameDigest,
-  openSegmentLog,
-  type ReplicaCalls,
-  type SegmentTarget,
-} from "../../replication/mod.ts";
+import { copiesNeeded, isInternal, type PartitionInfo } from "../../metadata/mod.ts";
+import { isSameDigest, openSegmentLog, type SegmentTarget } from "../../replication/mod.ts";
+import type { NodeContext } from "../contract/mod.ts";
 
 /** Number of bytes after which new data is replicated, so that replication follows the run's rate limit. */
 const COPIED_BYTES = 2 * 1024 * 1024;
+/** Minimum free disk space for compaction, in bytes. The remaining space is reserved for appends. */
+const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
+/** Minimum for the offsets topic. Its compacted segments are small, and without compaction it would fill the disk. */
+const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
 
-/** Dependencies of {@link NewLog}. */
-export interface NewLogParts {
-  nodeId: number;
-  store: LogStore;
-  link: Pick<ReplicaCalls, "complete" | "digest">;
-  /** Rejects if this node has too little free disk space. */
-  mustHaveCapacity: (partition: string) => Promise<void>;
+/** @throws {UnavailableError} if the local disk has too little free space to compact the partition. */
+export async function mustHaveCapacity(
+  { measure, nodeId }: NodeContext,
+  partition: string,
+): Promise<void> {
+  const freeBytes = (await measure())?.freeBytes ?? Infinity;
+  const neededBytes = isInternal(partition) ? INTERNAL_FREE_SPACE_BYTES_MIN : FREE_SPACE_BYTES_MIN;
+  if (freeBytes >= neededBytes) return;
+  throw new UnavailableError(
+    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${neededBytes}`,
+  );
+}
+
+/** Returns the other replicas for a compacted segment. @throws {UnavailableError} if too few are available. */
+export function otherReplicasFor(context: NodeContext, partition: PartitionInfo): number[] {
+  const { liveness, metadata, nodeId, placer } = context;
+  const available = liveness.availableNodes();
+  const nodes = placer.placeNext(partition, nodeId).replicas.filter((id) => available.includes(id));
+  const needed = copiesNeeded(metadata.state, partition.topic);
+  if (nodes.includes(nodeId) && nodes.length >= needed) {
+    return nodes.filter((id) => id !== nodeId);
+  }
+  throw new UnavailableError(
+    `a compacted segment needs ${needed} nodes, including node ${nodeId}; available: ${
+      available.join(", ")
+    }`,
+  );
 }
 
 /** The log of a compacted segment. ⛔ Create it only after metadata has assigned its generation to this node. */
 export class NewLog {
-  readonly #parts: NewLogParts;
+  readonly #context: NodeContext;
   readonly #target: SegmentTarget;
   readonly #log: Log;
   readonly #copiesNeeded: number;
@@ -38,20 +58,12 @@ export class NewLog {
   #failure = "too few nodes are available";
   #uncopiedBytes = 0;
 
-  constructor(
-    parts: NewLogParts,
-    { copiesNeeded, others, target, topic }: {
-      target: SegmentTarget;
-      topic: TopicInfo;
-      others: readonly number[];
-      copiesNeeded: number;
-    },
-  ) {
-    this.#parts = parts;
+  constructor(context: NodeContext, partition: PartitionInfo, target: SegmentTarget) {
+    this.#context = context;
     this.#target = target;
-    this.#others = others;
-    this.#copiesNeeded = copiesNeeded;
-    this.#log = openSegmentLog(parts.store, target, topic.durability);
+    this.#others = otherReplicasFor(context, partition);
+    this.#copiesNeeded = copiesNeeded(context.metadata.state, partition.topic);
+    this.#log = openSegmentLog(context.store, target, partition.topic.durability);
   }
 
   /** Payload bytes written so far. */
@@ -66,7 +78,7 @@ export class NewLog {
 
   async append(records: RecordBatch): Promise<void> {
     if (records.count === 0) return;
-    if (this.#uncopiedBytes === 0) await this.#parts.mustHaveCapacity(this.#target.partition);
+    if (this.#uncopiedBytes === 0) await mustHaveCapacity(this.#context, this.#target.partition);
     await this.#log.append(records);
     this.#uncopiedBytes += records.bytes.length;
     if (this.#uncopiedBytes >= COPIED_BYTES) await this.#copy();
@@ -74,7 +86,7 @@ export class NewLog {
 
   /** ⛔ Returns the nodes whose copy is complete, synced and equal to the local one. @throws if there are too few. */
   async finish(): Promise<number[]> {
-    const { link, nodeId } = this.#parts;
+    const { link, nodeId } = this.#context;
     await this.#copy();
     const own = await link.digest(nodeId, this.#target);
     if (own.length !== this.#log.endPosition) {
@@ -90,7 +102,7 @@ export class NewLog {
   }
 
   #copy(): Promise<void> {
-    const { link, nodeId } = this.#parts;
+    const { link, nodeId } = this.#context;
     const source = { from: nodeId, end: this.#log.endPosition };
     this.#uncopiedBytes = 0;
     return this.#callOthers((node) => link.complete(node, this.#target, source));

@@ -8,62 +8,49 @@
  */
 
 import { RecordBatchBuilder } from "../../../storage/mod.ts";
-import type { Clock, Random } from "../../../world/mod.ts";
 import type { NewLogUpload } from "../backup/mod.ts";
 import type { StoredRecords } from "../../records/mod.ts";
 import {
-  copiesNeeded,
+  isBackedUp,
   isHole,
   isInternal,
-  type Metadata,
   type PartitionInfo,
   segmentBytesOf,
   type SegmentInfo,
   type StoredObject,
 } from "../../metadata/mod.ts";
-import { wallStamp } from "../../replication/mod.ts";
+import { type OpenSegment, wallStamp } from "../../replication/mod.ts";
+import { UnavailableError } from "../../common/mod.ts";
 import { addGap, type Cleaned, type CleanerThread, EMPTY_LOG, type LogEnd } from "./cleaner.ts";
-import { NewLog, type NewLogParts } from "./new_log.ts";
+import { type CompactionContext, SWITCHED_OFF } from "./context.ts";
+import { NewLog } from "./new_log.ts";
 import { endOf, mayJoin, type Plan } from "./plan.ts";
 
-/** Dependencies of {@link CompactionRun}. */
-export interface RunParts extends NewLogParts {
-  nodeEpoch: string;
-  metadata: Pick<Metadata, "propose" | "state">;
-  clock: Clock;
-  random: Random;
+/** The inputs of one {@link CompactionRun}. */
+export interface RunParts {
+  partition: PartitionInfo;
+  plan: Plan;
   cleaner: CleanerThread;
-  /** The node's default maximum segment size. */
-  segmentBytes: number;
-  /** Memory limit for the key map, in bytes. */
-  keyBytesMax: number;
   /**
    * Reads the next records of a sealed segment between two partition offsets, at the compaction rate limit. Anything
    * other than a committed message is returned as a gap record. The bytes are valid until the next call.
    */
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
-  /** Copies the producer and queue state to the open segment. */
-  carryOver: () => Promise<void>;
-  /** Resolves when no queue uses a delay list (an index of delayed messages) in the segments up to `lastSegment`. */
-  carryLists: (lastSegment: number) => Promise<void>;
-  /** Seals the open segment. */
-  seal: () => Promise<void>;
-  /** Returns the other replica nodes for a compacted segment. */
-  others: () => readonly number[];
-  /** Uploads a compacted segment. Resolves to `null` if the partition's compaction does not wait for the backup. */
-  upload: (log: Omit<NewLogUpload, "bytesPerSecond">) => Promise<StoredObject | null>;
   /** Called after each swap, with the number of bytes reclaimed. */
   onSwapped: (removedBytes: number) => void;
 }
 
 /** Executes one compaction plan. `Compactor` creates an instance for each run. */
 export class CompactionRun {
+  readonly #context: CompactionContext;
   readonly #parts: RunParts;
   readonly #partition: PartitionInfo;
   readonly #plan: Plan;
   /** The sealed segments at planning time. Metadata rejects the swap of a segment that has changed since. */
   readonly #segments: readonly SegmentInfo[];
   readonly #cleanedBefore: number;
+  /** The open segment at planning time. */
+  readonly #firstOpen: OpenSegment;
   /** The last generation assigned to this run. Initially the partition's generation. */
   #generation: number;
   /** The segment for which the current generation is reserved, or `null` if there is none. */
@@ -71,12 +58,15 @@ export class CompactionRun {
   #carriedOver = 0;
   #keyless = 0;
 
-  constructor(parts: RunParts, partition: PartitionInfo, plan: Plan) {
+  constructor(context: CompactionContext, parts: RunParts) {
+    const { partition, plan } = parts;
+    this.#context = context;
     this.#parts = parts;
     this.#partition = partition;
     this.#plan = plan;
     this.#segments = partition.segments.slice(0, -1);
     this.#cleanedBefore = partition.compaction.cleanedBefore;
+    this.#firstOpen = context.segments.led(partition.name)!;
     this.#generation = partition.compaction.generation;
   }
 
@@ -95,7 +85,7 @@ export class CompactionRun {
     // ⛔ Clean the segments sequentially, oldest first, without skipping any. Otherwise a value could outlive its
     // tombstone, or an aborted message its marker.
     while (left.length > 0) left.splice(0, await this.#cleanFirst(left));
-    await this.#parts.metadata.propose({
+    await this.#context.metadata.propose({
       kind: "endCompaction",
       ...this.#names,
       result: {
@@ -103,7 +93,7 @@ export class CompactionRun {
         readBefore,
         purgedBefore: purgeBefore,
         hasTombstones: firstTombstone < cleanedBefore,
-        ms: wallStamp(this.#parts.clock),
+        ms: wallStamp(this.#context.clock),
         keyless: this.#keyless,
       },
     });
@@ -111,16 +101,26 @@ export class CompactionRun {
 
   /** Rewrites segments without their queue state. The key map is empty, so every committed message is kept. */
   async #removeState({ groups, mustSeal }: NonNullable<Plan["stateOnly"]>): Promise<void> {
-    const { cleaner, keyBytesMax, random, seal } = this.#parts;
     const generation = this.#generation;
-    await cleaner.begin({ keyBytesMax, seed: random.nextU32() });
+    await this.#resetCleaner();
     for (const group of groups) {
       for (const left = [...group]; left.length > 0;) left.splice(0, await this.#cleanFirst(left));
     }
     if (this.#generation > generation) {
-      await this.#parts.metadata.propose({ kind: "endCompaction", ...this.#names, result: null });
+      await this.#context.metadata.propose({ kind: "endCompaction", ...this.#names, result: null });
     }
-    if (mustSeal) await seal();
+    if (mustSeal) await this.#openSegment.seal();
+  }
+
+  async #resetCleaner(): Promise<void> {
+    const { config, memory, random } = this.#context;
+    const keyBytesMax = config.bounds?.keyBytes ?? memory.bytesOf("compaction");
+    await this.#parts.cleaner.begin({ keyBytesMax, seed: random.nextU32() });
+  }
+
+  /** Look it up on each use, because copying the delay lists may roll the segment over. */
+  get #openSegment(): OpenSegment {
+    return this.#context.segments.led(this.#partition.name) ?? this.#firstOpen;
   }
 
   /** ⛔ Q13. Moves the delay lists first. They are stored in control records, which compaction removes. */
@@ -129,7 +129,8 @@ export class CompactionRun {
     const last = stateOnly?.lastSegment ??
       this.#segments.findLast(({ baseOffset }) => baseOffset < cleanBefore)?.number ?? 0;
     const hasLists = (this.#partition.listsFrom ?? Infinity) <= last;
-    if (hasLists || stateOnly?.mustSeal) await this.#parts.carryLists(last);
+    if (!hasLists && !stateOnly?.mustSeal) return;
+    await this.#context.queues.carryLists(this.#partition.name, last);
   }
 
   /**
@@ -138,19 +139,20 @@ export class CompactionRun {
    */
   async #carryOver(): Promise<void> {
     const { producersSegment, queuesSegment } = this.#partition;
-    const known = this.#segments.findLast((segment) =>
+    const lastWithState = this.#segments.findLast((segment) =>
       [producersSegment, queuesSegment].includes(segment.number) &&
       endOf(segment) <= this.#plan.cleanBefore
     );
-    if (known === undefined) return;
-    await this.#parts.carryOver();
-    this.#carriedOver = known.number;
+    if (lastWithState === undefined) return;
+    await this.#openSegment.batches.carryOver();
+    await this.#openSegment.queues.carryOver();
+    this.#carriedOver = lastWithState.number;
   }
 
   /** The first pass. It stops early if the key map is full, and the next run continues from there. */
   async #indexKeys(): Promise<{ endOffset: number; firstTombstone: number }> {
-    const { cleaner, keyBytesMax, random, read } = this.#parts;
-    await cleaner.begin({ keyBytesMax, seed: random.nextU32() });
+    const { cleaner, read } = this.#parts;
+    await this.#resetCleaner();
     const start = Math.max(this.#cleanedBefore, this.#segments[0]!.baseOffset);
     let indexed = { endOffset: start, firstTombstone: Infinity, isFull: false };
     for (const segment of this.#segments) {
@@ -169,19 +171,19 @@ export class CompactionRun {
     // Keep a hole (a range lost in a restore) as it is, so that consumers are still notified of the data loss.
     if (isHole(first)) return 1;
     const partition = this.#partition;
-    const { topic } = partition;
-    const limits = { partition, segmentBytes: segmentBytesOf(topic, this.#parts.segmentBytes) };
+    const segmentBytes = segmentBytesOf(partition.topic, this.#context.config.maxSegmentBytes);
+    const limits = { partition, segmentBytes };
     const isJoined = second !== undefined && first.count! > 0 &&
       mayJoin({ segments: [first], bytes: first.bytes! }, second, limits);
     if (!isJoined && await this.#isUnchangedByCleaning(first)) return 1;
     if (this.#begunFor !== first) await this.#begin(first);
     this.#begunFor = null;
-    const log = new NewLog(this.#parts, {
-      target: { partition: partition.name, segment: first.number, generation: this.#generation },
-      topic,
-      others: this.#parts.others(),
-      copiesNeeded: copiesNeeded(this.#parts.metadata.state, topic),
-    });
+    const target = {
+      partition: partition.name,
+      segment: first.number,
+      generation: this.#generation,
+    };
+    const log = new NewLog(this.#context, partition, target);
     const joined: SegmentInfo[] = [];
     let end = EMPTY_LOG;
     for (const segment of segments) {
@@ -246,8 +248,8 @@ export class CompactionRun {
     const header = { ...this.#names, segment, baseOffset, count, length: count, timestampMsMax };
     // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a segment, so without its
     // object they would have to end before this segment.
-    const object = await this.#parts.upload({ header, replicas });
-    await this.#parts.metadata.propose({
+    const object = await this.#upload({ header, replicas });
+    await this.#context.metadata.propose({
       kind: "replaceSegments",
       ...this.#names,
       segments: joined.map(({ generation, number }) => ({ number, generation })),
@@ -266,12 +268,20 @@ export class CompactionRun {
     this.#parts.onSwapped(oldBytes - log.bytes);
   }
 
+  /** Uploads a compacted segment. Returns `null` if the partition's compaction does not wait for the backup. */
+  async #upload(log: Omit<NewLogUpload, "bytesPerSecond">): Promise<StoredObject | null> {
+    const { backup, bytesPerSecond } = this.#context;
+    if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
+    if (backup === null || !isBackedUp(this.#partition.topic)) return null;
+    return await backup.upload({ ...log, bytesPerSecond });
+  }
+
   /** Reserves the next generation. ⛔ Fails, and thereby ends this run, if another run has reserved one meanwhile. */
   async #begin(segment: SegmentInfo): Promise<void> {
-    const { nodeEpoch, nodeId: node } = this.#parts;
+    const { nodeEpoch, nodeId: node } = this.#context;
     this.#generation++;
     const owner = { segment: segment.number, node, nodeEpoch };
-    await this.#parts.metadata.propose({ kind: "beginRewrite", ...this.#names, ...owner });
+    await this.#context.metadata.propose({ kind: "beginRewrite", ...this.#names, ...owner });
     this.#begunFor = segment;
   }
 

@@ -277,7 +277,7 @@ export class Tables {
     const { indexes, name, topicId } = table;
     const { partitions } = (await routes.mustFindPartition(name, topicId)).topic;
     for (const { name: partition } of partitions.slice(indexes.length)) {
-      const index = new KeyIndex(routes, { partition, topicId, seed: random.nextU32(), turns });
+      const index = new KeyIndex(partition, { routes, topicId, seed: random.nextU32(), turns });
       this.#cache.recordGrowth(table, index.usedBytes);
       indexes.push(index);
     }
@@ -346,18 +346,13 @@ async function firstKeys(
       if (turn !== undefined) await turn;
       if (stored < 0 || (first.length > count && compare(key, first.at(-1)!) >= 0)) continue;
       if ((after !== null && compare(key, after) <= 0) || !part.isIn(key)) continue;
-      const at = lowerBound(first, key);
+      const at = bisect(first.length, (at) => compare(first[at]!, key) < 0);
       if (at < first.length && compare(first[at]!, key) === 0) continue;
       first.splice(at, 0, key.slice());
       if (first.length > count + 1) first.pop();
     }
   }
   return first;
-}
-
-/** Returns the index of the first sorted key that is not less than `key`. */
-function lowerBound(sorted: readonly Uint8Array[], key: Uint8Array): number {
-  return bisect(sorted.length, (at) => compare(sorted[at]!, key) < 0);
 }
 
 function isTombstoneCopy({ headers, value }: Message): boolean {

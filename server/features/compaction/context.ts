@@ -1,0 +1,40 @@
+/**
+ * The dependencies that a compactor shares with its runs.
+ *
+ * @module
+ */
+
+import type { StoredObject } from "../../metadata/mod.ts";
+import type { NewLogUpload } from "../backup/mod.ts";
+import type { NodeContext } from "../contract/mod.ts";
+
+/** The reason that is reported while the rate limit is 0. */
+export const SWITCHED_OFF = "log.cleaner.io.max.bytes.per.second is 0";
+
+/** The node's components, and the operations of other features that compaction needs. */
+export interface CompactionContext extends NodeContext {
+  /** Read rate limit. 0 disables compaction. It may change during a run. */
+  readonly bytesPerSecond: number;
+  /** `null` if compaction does not wait for the backup. */
+  readonly backup: CompactionBackup | null;
+  readonly queues: CompactionQueues;
+}
+
+/** The queue operations that compaction needs, because queue state is stored in the segments that it rewrites. */
+export interface CompactionQueues {
+  /**
+   * Copies the queue snapshot to the open segment, together with the delay lists (the indexes of delayed messages) in
+   * the segments up to `lastSegment`. Resolves on commit.
+   */
+  carryLists(partition: string, lastSegment: number): Promise<void>;
+  /** See `StatePlanView.liveBytes`. */
+  liveBytesOf(partition: string): number | null;
+}
+
+/** The backup operations that compaction needs to keep restore points complete. */
+export interface CompactionBackup {
+  /** Interval between backup cycles, in milliseconds. */
+  readonly everyMs: number;
+  /** Uploads a compacted segment. */
+  readonly upload: (log: NewLogUpload) => Promise<StoredObject>;
+}
