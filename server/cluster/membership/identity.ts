@@ -58,20 +58,6 @@ export function peersOf(nodes: readonly NodeInfo[], selfId: number): PeerAddress
     .map((node) => ({ id: node.id, host: node.raftHost, port: node.raftPort }));
 }
 
-/**
- * Merges the registered addresses into `before`, and drops removed nodes. Nodes that are not in the local metadata yet
- * are kept, because this node may still be catching up.
- */
-export function peersNow(
-  before: readonly PeerAddress[],
-  registered: readonly PeerAddress[],
-  gone: readonly number[],
-): PeerAddress[] {
-  const book = new Map([...before, ...registered].map((peer) => [peer.id, peer]));
-  for (const id of gone) book.delete(id);
-  return [...book.values()];
-}
-
 /** The content of `node.json`. */
 export interface Identity {
   format: number;

@@ -202,10 +202,16 @@ export interface JoinedCluster {
   readonly random: Random;
 }
 
+/** Dependencies of the admitting side. */
+interface AdmitParts {
+  raft: RaftNode;
+  metadata: Metadata;
+  peers: Pick<Peers, "callAddress">;
+  cluster: JoinedCluster;
+}
+
 /** Serves {@link JOIN_RPC}. A follower forwards the request to the Raft leader. */
-export function serveJoin(
-  parts: { raft: RaftNode; metadata: Metadata; peers: Peers; cluster: JoinedCluster },
-): Endpoints {
+export function serveJoin(parts: AdmitParts & { peers: Peers }): Endpoints {
   const { metadata, peers, raft } = parts;
   return serve(JOIN_RPC, {
     join: async (body, caller) => {
@@ -239,15 +245,7 @@ async function requireOpenCluster(metadata: Metadata): Promise<void> {
 }
 
 /** Registers a new node and adds it as a learner. Runs on the Raft leader. */
-export async function admitNewNode(
-  parts: {
-    raft: RaftNode;
-    metadata: Metadata;
-    peers: Pick<Peers, "callAddress">;
-    cluster: JoinedCluster;
-  },
-  node: NodeInfo,
-): Promise<JoinResponse> {
+export async function admitNewNode(parts: AdmitParts, node: NodeInfo): Promise<JoinResponse> {
   const { raft, metadata, cluster } = parts;
   const isMember = () => {
     const { voters, learners } = raft.status.config;

@@ -57,7 +57,7 @@ export class Membership {
   #isStopped = false;
   #announced: (() => void)[] = [];
   /** Nodes that were declared lost and have already been logged. */
-  readonly #declaredLost: Set<number> = new Set();
+  #declaredLost: ReadonlySet<number> = new Set();
   #registered: (() => void)[] = [];
   #findAtMs: number;
 
@@ -99,20 +99,14 @@ export class Membership {
     this.#handleAnnounced();
     const { metadata, logger } = this.#parts;
     const { declaredLost } = metadata.state;
-    for (const node of this.#declaredLost) {
-      if (!declaredLost.has(node)) this.#declaredLost.delete(node);
-    }
-    for (const node of declaredLost) {
-      if (this.#declaredLost.has(node)) continue;
-      this.#declaredLost.add(node);
+    for (const lostNode of declaredLost.difference(this.#declaredLost)) {
       logger.log(
         "warn",
         "a node was declared lost: STATE lists the segments with possible data loss (may_have_lost)",
-        {
-          lostNode: node,
-        },
+        { lostNode },
       );
     }
+    this.#declaredLost = new Set(declaredLost);
     // A newer metadata version may store more fields of this node.
     if (!this.#isAnnounced()) this.raftChanged();
     // A node may have moved to another zone.
@@ -129,14 +123,9 @@ export class Membership {
     this.#armIfUnfinished();
     if (this.#isBusy) return;
     this.#isBusy = true;
-    try {
-      await this.#job.track(this.#act());
-      this.#handleAnnounced();
-    } catch {
-      // The job has recorded the error, and the timer retries the step.
-    } finally {
-      this.#isBusy = false;
-    }
+    // After a failure, the timer retries the step.
+    if (await this.#job.run(() => this.#runNextStep())) this.#handleAnnounced();
+    this.#isBusy = false;
   }
 
   /** Schedules another check if work remains. Steps may fail, and Raft has no event for a learner's progress. */
@@ -155,7 +144,7 @@ export class Membership {
     for (const resolve of this.#announced.splice(0)) resolve();
   }
 
-  async #act(): Promise<void> {
+  async #runNextStep(): Promise<void> {
     const { raft, metadata, self, logger } = this.#parts;
     if (!this.#isAnnounced()) {
       if (raft.status.leader === null) return this.#maybeFindPeers();

@@ -6,7 +6,7 @@
 
 import type { RaftStatus } from "../../../raft/mod.ts";
 import type { Logger } from "../../../world/mod.ts";
-import { type IdentityFile, peersNow, peersOf } from "./identity.ts";
+import { type IdentityFile, peersOf } from "./identity.ts";
 import type { Change, MetadataState } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
 
@@ -22,7 +22,11 @@ export interface PeerAddressesParts {
 /** Applies membership changes in metadata to the peer connections and to the `peers` key of the identity. */
 export class PeerAddresses {
   readonly #parts: PeerAddressesParts;
-  readonly #removedMembers = new RemovedMembers();
+  /**
+   * Nodes that were removed from metadata, but are still in Raft's configuration. They stay connected until they have
+   * left it, so that they learn of their removal.
+   */
+  readonly #pendingRemoval: Set<number> = new Set();
 
   constructor(parts: PeerAddressesParts) {
     this.#parts = parts;
@@ -35,13 +39,17 @@ export class PeerAddresses {
   nodesChanged(nodes: MetadataState["nodes"], change: Change | null): void {
     const { identityFile, logger, peers } = this.#parts;
     const { identity } = identityFile;
-    this.#removedMembers.keep(nodes.keys());
-    const gone = this.#removedNodesOf(nodes, change);
-    for (const id of gone) this.#removedMembers.record(id);
-    const known = peersNow(identity.peers, peersOf([...nodes.values()], identity.nodeId), gone);
-    for (const { id, host, port } of known) peers.setAddress(id, { host, port });
-    if (JSON.stringify(known) === JSON.stringify(identity.peers)) return;
-    identity.peers = known;
+    // A new node may reuse the id of a removed one.
+    for (const id of nodes.keys()) this.#pendingRemoval.delete(id);
+    const removed = this.#removedNodesOf(nodes, change);
+    for (const id of removed) this.#pendingRemoval.add(id);
+    // Keep the nodes that are not in the local metadata yet, because this node may still be catching up.
+    const merged = [...identity.peers, ...peersOf([...nodes.values()], identity.nodeId)];
+    const byId = new Map(merged.map((peer) => [peer.id, peer]));
+    const addresses = [...byId.values()].filter(({ id }) => !removed.includes(id));
+    for (const { id, host, port } of addresses) peers.setAddress(id, { host, port });
+    if (JSON.stringify(addresses) === JSON.stringify(identity.peers)) return;
+    identity.peers = addresses;
     identityFile.save().catch((error) => {
       logger.log("warn", "failed to save the peer addresses", { reason: error.message });
     });
@@ -49,8 +57,11 @@ export class PeerAddresses {
 
   /** Disconnects removed nodes once they have left Raft's configuration. */
   disconnectRemoved({ voters, votersOutgoing, learners }: RaftStatus["config"]): void {
-    const members = [...voters, ...votersOutgoing, ...learners];
-    for (const id of this.#removedMembers.takeRemoved(members)) this.#parts.peers.remove(id);
+    const members = new Set([...voters, ...votersOutgoing, ...learners]);
+    for (const id of this.#pendingRemoval.difference(members)) {
+      this.#pendingRemoval.delete(id);
+      this.#parts.peers.remove(id);
+    }
   }
 
   /** Returns the known nodes that were removed. */
@@ -58,36 +69,11 @@ export class PeerAddresses {
     const { identityFile: { identity }, nodeEpoch } = this.#parts;
     // A snapshot does not list removed nodes. Once metadata contains this process's node epoch, it is recent enough
     // that any known node missing from it must have been removed.
-    const known = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch
+    const candidates = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch
       ? identity.peers.map(({ id }) => id)
       : change?.kind === "node"
       ? [change.id]
       : [];
-    return known.filter((id) => !nodes.has(id));
-  }
-}
-
-/**
- * Nodes that were removed from metadata, but are still in Raft's configuration. They stay connected until they have
- * left it, so that they learn of their removal.
- */
-export class RemovedMembers {
-  readonly #ids: Set<number> = new Set();
-
-  /** Records that the node was removed from metadata. */
-  record(id: number): void {
-    this.#ids.add(id);
-  }
-
-  /** Stops tracking the ids that are in metadata, because a new node may reuse the id of a removed one. */
-  keep(nodes: Iterable<number>): void {
-    if (this.#ids.size > 0) { for (const id of nodes) this.#ids.delete(id); }
-  }
-
-  /** Removes and returns the nodes that have left Raft's configuration. */
-  takeRemoved(members: readonly number[]): number[] {
-    const gone = [...this.#ids].filter((id) => !members.includes(id));
-    for (const id of gone) this.#ids.delete(id);
-    return gone;
+    return candidates.filter((id) => !nodes.has(id));
   }
 }

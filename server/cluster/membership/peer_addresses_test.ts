@@ -1,18 +1,39 @@
 import assert from "node:assert/strict";
-import { RemovedMembers } from "./peer_addresses.ts";
+import { fake } from "../../../tests/helpers/fake.ts";
+import type { NodeInfo } from "../../metadata/mod.ts";
+import { PeerAddresses, type PeerAddressesParts } from "./peer_addresses.ts";
 
-Deno.test("RemovedMembers.takeRemoved() returns a removed node once, when it has left Raft", () => {
-  const leaving = new RemovedMembers();
-  leaving.record(3);
-  assert.deepEqual(leaving.takeRemoved([1, 2, 3]), []);
-  assert.deepEqual(leaving.takeRemoved([1, 2]), [3]);
-  assert.deepEqual(leaving.takeRemoved([1, 2]), []);
+/** Node 1 of a cluster with nodes 1 to 4. `raftHas` returns the nodes that it disconnects. */
+function setUp() {
+  const removed: number[] = [];
+  const addresses = new PeerAddresses(fake<PeerAddressesParts>({
+    identityFile: { identity: { nodeId: 1, peers: [] }, save: () => Promise.resolve() },
+    peers: { setAddress: () => {}, remove: (id: number) => void removed.push(id) },
+    nodeEpoch: "epoch",
+  }));
+  const nodeOf = (id: number) =>
+    fake<NodeInfo>({ id, nodeEpoch: "epoch", raftHost: "host", raftPort: id });
+  const metadataHas = (ids: number[]) =>
+    addresses.nodesChanged(new Map(ids.map((id) => [id, nodeOf(id)])), null);
+  const raftHas = (voters: number[]) => {
+    addresses.disconnectRemoved({ voters, votersOutgoing: [], learners: [] });
+    return removed.splice(0);
+  };
+  metadataHas([1, 2, 3, 4]);
+  return { metadataHas, raftHas };
+}
+
+Deno.test("PeerAddresses disconnects a removed node once, when it has left Raft", () => {
+  const { metadataHas, raftHas } = setUp();
+  metadataHas([1, 2, 4]);
+  assert.deepEqual(raftHas([1, 2, 3]), []);
+  assert.deepEqual(raftHas([1, 2]), [3]);
+  assert.deepEqual(raftHas([1, 2]), []);
 });
 
-Deno.test("RemovedMembers.keep() keeps a new node with the id of a removed one", () => {
-  const leaving = new RemovedMembers();
-  leaving.record(3);
-  leaving.record(4);
-  leaving.keep([1, 2, 3]);
-  assert.deepEqual(leaving.takeRemoved([1, 2]), [4]);
+Deno.test("PeerAddresses keeps a new node with the id of a removed one", () => {
+  const { metadataHas, raftHas } = setUp();
+  metadataHas([1, 2]);
+  metadataHas([1, 2, 3]);
+  assert.deepEqual(raftHas([1, 2]), [4]);
 });

@@ -69,8 +69,7 @@ export class Topology {
     volumeOf: (node: number) => Volume | undefined = () => undefined,
   ) {
     const numbers = new Map<string, number>();
-    const numberOf = (name: string) =>
-      numbers.get(name) ?? numbers.set(name, numbers.size).size - 1;
+    const numberOf = (name: string) => numbers.getOrInsert(name, numbers.size);
     let sumBytes = 0, known = 0;
     for (const { id, machine: name, zone } of nodes) {
       // Zone names cannot contain a slash, so these keys do not collide with them.
@@ -131,21 +130,11 @@ export class Topology {
       count: number;
     },
   ): number[] {
-    const left = candidates.filter((id) => !staying.includes(id));
-    if (count <= 0) return [];
-    const hash = hashOf(key);
-    const ranks = left.map((id) => this.#rankOf(id, hash));
     const replicas = [...staying];
-    while (left.length > 0 && replicas.length < staying.length + count) {
-      let best = 0, bestCost = Infinity;
-      for (let i = 0; i < left.length; i++) {
-        const cost = this.#costOf(left[i]!, replicas);
-        if (cost > bestCost || (cost === bestCost && ranks[i]! >= ranks[best]!)) continue;
-        best = i;
-        bestCost = cost;
-      }
-      replicas.push(...left.splice(best, 1));
-      ranks.splice(best, 1);
+    while (replicas.length < staying.length + count) {
+      const [best] = this.targets(key, { staying: replicas, candidates });
+      if (best === undefined) break;
+      replicas.push(best);
     }
     return replicas.slice(staying.length);
   }
@@ -211,7 +200,7 @@ export class Topology {
     let best = null, bestGain = 0;
     for (const from of replicas) {
       const staying = replicas.filter((id) => id !== from);
-      const [to] = this.choose(key, { staying, candidates: outside, count: 1 });
+      const [to] = this.targets(key, { staying, candidates: outside });
       if (to === undefined) return null;
       const gain = this.#costOf(from, staying) - this.#costOf(to, staying);
       if (gain <= bestGain) continue;

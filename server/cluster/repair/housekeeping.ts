@@ -10,7 +10,7 @@
 import { type Clock, type Logger, OncePerTurn, type Timer } from "../../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import type { Metadata, PartitionInfo } from "../../metadata/mod.ts";
-import type { LeaderBalancer, Liveness, Placer, Volumes } from "../placement/mod.ts";
+import type { LeaderBalancer, Liveness, Misplacement, Placer, Volumes } from "../placement/mod.ts";
 import type { AppendMeter, Segments } from "../../replication/mod.ts";
 import { targetReplicas } from "./repair_plan.ts";
 
@@ -106,15 +106,13 @@ export class Housekeeping {
     const { balancer, clock, logger, metadata, segments } = this.#parts;
     const moves = balancer.plan();
     // Cache the results by replica set, because thousands of partitions share a few sets.
-    const known = new OncePerTurn(clock, () => new Map<string, boolean>());
+    const results = new OncePerTurn(clock, () => new Map<string, boolean>());
     const canRespread = new OncePerTurn(clock, () => this.#respreadTest());
     const lacksReplicas = (partition: PartitionInfo, replicas: readonly number[]) => {
       // While nodes are draining, the result also depends on the partition.
       if (metadata.state.draining.size > 0) return this.isMisplaced(partition, replicas);
       const key = `${partition.topic.replicationFactor} ${replicas}`;
-      const isMisplaced = known.value.get(key) ?? this.isMisplaced(partition, replicas);
-      known.value.set(key, isMisplaced);
-      return isMisplaced;
+      return results.value.getOrInsertComputed(key, () => this.isMisplaced(partition, replicas));
     };
     let respread = 0;
     const partitions = await segments.check({
@@ -147,11 +145,11 @@ export class Housekeeping {
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
     const { liveness, placer } = this.#parts;
     const topology = placer.topology(), available = liveness.availableNodes();
-    const known = new Map<readonly number[], boolean>();
+    const results = new Map<readonly number[], Misplacement | null>();
+    const misplacementOf = (set: readonly number[]) => topology.misplacement(set, available);
     return (partition, replicas) => {
       if (partition.assigned !== undefined) return false;
-      const hasBetter = known.get(replicas) ?? topology.misplacement(replicas, available) !== null;
-      known.set(replicas, hasBetter);
+      const hasBetter = results.getOrInsertComputed(replicas, misplacementOf) !== null;
       // ⛔ Z3. Compare with the actual next placement. A leader that is low on space may have to remain the leader, and
       // every check would otherwise seal its segments again.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);

@@ -150,7 +150,8 @@ export class MovePlan {
   balance(partition: PartitionInfo, segment: SegmentInfo): void {
     if (partition.assigned !== undefined || !this.#isMovable(partition, segment)) return;
     const bytes = weightOf(segment);
-    const pair = this.#pairsOf(segment.replicas).find(({ from, to }) =>
+    const pairs = this.#pairs.getOrInsertComputed(segment.replicas, (set) => this.#pairsOf(set));
+    const pair = pairs.find(({ from, to }) =>
       this.#freeShareOf(to, bytes) >= TARGET_FREE_SHARE_MIN &&
       // The source remains the fuller node, so each move reduces the imbalance and none is reversed.
       (this.#isLowOnSpace(from) || this.#loadOf(to, bytes) <= this.#loadOf(from, -bytes))
@@ -171,12 +172,10 @@ export class MovePlan {
   }
 
   #hasBetterSpread(replicas: readonly number[]): boolean {
-    let isCrowded = this.#isCrowded.get(replicas);
-    if (isCrowded === undefined) {
+    return this.#isCrowded.getOrInsertComputed(replicas, () => {
       const reason = this.#parts.topology.misplacement(replicas, this.#targetsWithSpace);
-      this.#isCrowded.set(replicas, isCrowded = reason === "zone" || reason === "machine");
-    }
-    return isCrowded;
+      return reason === "zone" || reason === "machine";
+    });
   }
 
   #moveToAssigned(assigned: readonly number[], replicas: readonly number[]): NodePair | null {
@@ -192,15 +191,11 @@ export class MovePlan {
 
   /** Returns the allowed moves for space, with the largest difference in load first. */
   #pairsOf(replicas: readonly number[]): NodePair[] {
-    let pairs = this.#pairs.get(replicas);
-    if (pairs !== undefined) return pairs;
     const urgencyOf = ({ from }: NodePair) => Number(this.#isLowOnSpace(from));
     const gapOf = ({ from, to }: NodePair) => this.#loadOf(from) - this.#loadOf(to);
-    pairs = replicas.flatMap((from) => this.#parts.targets.map((to) => ({ from, to })))
+    return replicas.flatMap((from) => this.#parts.targets.map((to) => ({ from, to })))
       .filter((pair) => this.#isWorthMoving(pair) && this.#isAllowed(replicas, pair))
       .sort((a, b) => urgencyOf(b) - urgencyOf(a) || gapOf(b) - gapOf(a));
-    this.#pairs.set(replicas, pairs);
-    return pairs;
   }
 
   #isAllowed(replicas: readonly number[], pair: NodePair): boolean {
@@ -227,9 +222,7 @@ export class MovePlan {
 
   /** Returns the free fraction after the planned moves. An unknown volume counts as empty. */
   #freeShareOf(node: number, moreBytes = 0): number {
-    const volume = this.#parts.topology.volumeOf(node);
-    if (volume === undefined) return 1;
-    return (volume.freeBytes - (this.#gainedBytes.get(node) ?? 0) - moreBytes) / volume.sizeBytes;
+    return this.#parts.topology.freeShareOf(node, (this.#gainedBytes.get(node) ?? 0) + moreBytes);
   }
 }
 

@@ -33,6 +33,8 @@ const SCAN_DELAY_MS = 10;
 const STEPS_MAX = 256;
 /** Time for which other sources are preferred after a copy from the bucket has failed, in milliseconds. */
 const BUCKET_AVOIDED_MS = 60_000;
+/** Options for changes of the Raft configuration or leader. */
+const RAFT_CHANGE = { timeoutMs: REQUEST_TIMEOUT_MS };
 /** Time for which repair waits for a zone whose nodes are all unresponsive, in milliseconds. */
 export const ZONE_WAIT_MS = 3_600_000;
 
@@ -51,14 +53,6 @@ export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
-}
-
-/** Repair counters. They include moves. */
-export interface RepairProgress {
-  running: number;
-  copied: number;
-  dropped: number;
-  failed: number;
 }
 
 /** Schedules repair steps and moves, and removes drained nodes. It is active only on the Raft leader. */
@@ -82,7 +76,6 @@ export class Repair {
   readonly #job: BackgroundJob;
   readonly #removalJob: BackgroundJob;
   #listTimer: Timer | null = null;
-  #failed = 0;
   #bucketFailedMs = -Infinity;
   #isRemoving = false;
   #isStopped = false;
@@ -90,7 +83,7 @@ export class Repair {
     defineRowMetrics({ rows: () => [this.progress] }, {
       walrus_repairs_in_progress: gauge(
         "Replica copies and deletions in progress in the cluster. Reported by the Raft leader.",
-        (p) => p.running,
+        () => this.#running.size,
       ),
       walrus_repair_copied_replicas_total: counter(
         "Segment replicas copied by repair or rebalancing.",
@@ -173,9 +166,9 @@ export class Repair {
     for (const list of this.#lists) list.changed(change);
   }
 
-  get progress(): RepairProgress {
-    const { copied, dropped } = this.#runner.counts;
-    return { running: this.#running.size, copied, dropped, failed: this.#failed };
+  /** The step counters. They include moves. */
+  get progress(): Readonly<StepRunner["counts"]> {
+    return this.#runner.counts;
   }
 
   /** The state of rebalancing. */
@@ -272,7 +265,7 @@ export class Repair {
       if (step.kind !== "drop" && step.from === BUCKET && !(error instanceof CopyPostponedError)) {
         this.#bucketFailedMs = this.#parts.clock.nowMs();
       }
-      this.#failed++;
+      this.#runner.counts.failed++;
       throw error;
     } finally {
       this.#running.delete(segmentSubject(step));
@@ -296,7 +289,6 @@ export class Repair {
 
   async #removeUnregistered(): Promise<void> {
     const { logger, metadata, raft } = this.#parts;
-    const timeoutMs = REQUEST_TIMEOUT_MS;
     // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft member has been
     // removed. The removal was at least one check ago, so the node has had time to learn of it.
     //
@@ -304,7 +296,7 @@ export class Repair {
     // applied only part of the log, and its metadata may not contain any node yet.
     if (this.#unregisteredMembers().length > 0) await metadata.refresh();
     for (const id of this.#unregisteredMembers()) {
-      await raft.removeNode(id, { timeoutMs });
+      await raft.removeNode(id, RAFT_CHANGE);
       logger.log("info", "node removed", { removed: id });
     }
   }
@@ -321,9 +313,8 @@ export class Repair {
    */
   async #demoteToLearner(id: number): Promise<void> {
     const { raft } = this.#parts;
-    const timeoutMs = REQUEST_TIMEOUT_MS;
-    if (raft.status.config.voters.includes(id)) await raft.removeNode(id, { timeoutMs });
-    await raft.addLearner(id, { timeoutMs });
+    if (raft.status.config.voters.includes(id)) await raft.removeNode(id, RAFT_CHANGE);
+    await raft.addLearner(id, RAFT_CHANGE);
   }
 
   /** Returns the Raft members that are not in the local metadata. */
@@ -341,7 +332,7 @@ export class Repair {
       !draining.has(voter) && isLive(voter)
     );
     if (successor !== undefined) {
-      await raft.transferLeadership(successor, { timeoutMs: REQUEST_TIMEOUT_MS });
+      await raft.transferLeadership(successor, RAFT_CHANGE);
     }
   }
 

@@ -164,23 +164,24 @@ export class RepairList {
     for (const [name, suspects] of this.#partitions) {
       if (isOver()) break;
       const partition = state.partitions.get(name);
-      if (this.#scope === "raised" && partition?.topic.reassignments === 0) {
+      if (!partition || (this.#scope === "raised" && partition.topic.reassignments === 0)) {
         this.#partitions.delete(name);
         continue;
       }
-      const factor = partition?.topic.replicationFactor ?? 0;
-      const wanted = targetByFactor.get(factor) ??
-        (partition ? targetReplicas(state, partition, view) : 0);
-      targetByFactor.set(factor, wanted);
+      const targetOf = () => targetReplicas(state, partition, view);
+      const wanted = targetByFactor.getOrInsertComputed(
+        partition.topic.replicationFactor,
+        targetOf,
+      );
       const blockedBefore = blocked;
-      for (const number of partition ? numbersOf(partition, suspects) : []) {
+      for (const number of numbersOf(partition, suspects)) {
         suspects.single.add(number);
         if (isRunning?.({ partition: name, segment: number })) continue;
-        const segment = segmentOf(partition!, number);
+        const segment = segmentOf(partition, number);
         const failure = suspects.failures.get(number);
         const { attempts: attempt = 0, resumesAt } = failure ?? {};
-        const subject = { partition: partition!, segment, wanted, attempt, resumesAt, slots };
-        const step = segment && this.#isInScope(state, { partition: partition!, segment }, view)
+        const subject = { partition, segment, wanted, attempt, resumesAt, slots };
+        const step = segment && this.#isInScope(state, { partition, segment }, view)
           ? stepFor(state, subject, view)
           : null;
         checks++;
@@ -194,7 +195,7 @@ export class RepairList {
         if (isOver() || blocked - blockedBefore >= BLOCKED_MAX.inPartition) break;
       }
       const isDone = suspects.single.size === 0 && suspects.from === Infinity;
-      if (!partition || isDone) this.#partitions.delete(name);
+      if (isDone) this.#partitions.delete(name);
       else if (blocked > blockedBefore) waiting.push([name, suspects]);
     }
     // Move blocked partitions to the end, so that the next call starts with others.
@@ -236,13 +237,8 @@ export class RepairList {
   }
 
   #suspect(partition: string): Suspects {
-    const known = this.#partitions.get(partition) ?? {
-      from: Infinity,
-      single: new Set(),
-      failures: new Map(),
-    };
-    this.#partitions.set(partition, known);
-    return known;
+    const create = () => ({ from: Infinity, single: new Set<number>(), failures: new Map() });
+    return this.#partitions.getOrInsertComputed(partition, create);
   }
 }
 
@@ -254,12 +250,8 @@ export function hasSealed(partition: PartitionInfo | undefined): boolean {
 /** Memoizes the view per node, because it is queried for thousands of segments. */
 function memoized(view: RepairView): RepairView {
   const once = (query: (node: number) => boolean) => {
-    const known = new Map<number, boolean>();
-    return (node: number) => {
-      let result = known.get(node);
-      if (result === undefined) known.set(node, result = query(node));
-      return result;
-    };
+    const results = new Map<number, boolean>();
+    return (node: number) => results.getOrInsertComputed(node, query);
   };
   return {
     ...view,

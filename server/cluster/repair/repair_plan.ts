@@ -35,6 +35,8 @@ export interface RepairView {
   bucket?: "good" | "failing" | undefined;
 }
 
+type LossView = Pick<RepairView, "isLost">;
+
 /** The segment that a step is planned for. */
 export interface StepSubject {
   partition: PartitionInfo;
@@ -55,7 +57,7 @@ export interface StepSubject {
 export function hasLastReplica(
   state: MetadataState,
   { replicas }: SegmentInfo,
-  view: Pick<RepairView, "isLost">,
+  view: LossView,
 ): boolean {
   let lost = 0;
   for (const id of replicas) if (state.nodes.has(id) && view.isLost(id)) lost++;
@@ -69,18 +71,18 @@ export function hasLastReplica(
 export function isBelowRaisedFactor(
   state: MetadataState,
   { partition: { topic }, segment }: { partition: PartitionInfo; segment: SegmentInfo },
-  view: Pick<RepairView, "isLost">,
+  view: LossView,
 ): boolean {
   const { length } = segment.replicas;
   return topic.reassignments > 0 && length > 0 && length < topic.replicationFactor &&
-    remainingReplicas(state, segment, view).length === length;
+    segment.replicas.every((id) => isStaying(state, id, view));
 }
 
 /** Returns the fraction of the target's volume that a copy of the segment must leave free for appends. */
 export function freeShareFloorOf(
   state: MetadataState,
   segment: SegmentInfo,
-  view: Pick<RepairView, "isLost">,
+  view: LossView,
 ): number {
   return hasLastReplica(state, segment, view) ? FREE_SHARE_FLOOR_MIN : FREE_SHARE_FLOOR;
 }
@@ -94,12 +96,9 @@ export function isThrottled(step: RepairStep): boolean {
 export function targetReplicas(
   state: MetadataState,
   partition: PartitionInfo,
-  view: Pick<RepairView, "isLost">,
+  view: LossView,
 ): number {
-  const eligible = [...state.nodes.keys()].filter((id) =>
-    !state.draining.has(id) && !view.isLost(id)
-  );
-  return Math.min(partition.topic.replicationFactor, eligible.length);
+  return Math.min(partition.topic.replicationFactor, stayingNodes(state, view).length);
 }
 
 /**
@@ -110,15 +109,13 @@ export function targetReplicas(
 export function underReplication(
   state: MetadataState,
   partition: PartitionInfo,
-  view: Pick<RepairView, "isLost">,
+  view: LossView,
 ): (segment: SegmentInfo) => boolean {
   const wanted = Math.min(
     partition.topic.replicationFactor,
     Math.max(state.expectedNodes, state.nodes.size - state.draining.size),
   );
-  const staying = new Set(
-    [...state.nodes.keys()].filter((id) => !state.draining.has(id) && !view.isLost(id)),
-  );
+  const staying = new Set(stayingNodes(state, view));
   return (segment) => {
     if (segment.replicas.length === 0) return false;
     let keepers = 0;
@@ -139,12 +136,12 @@ export function stepFor(
   const { attempt = 0, partition, segment, slots, wanted } = subject;
   if (segment === undefined || segment.count === null) return null;
   // Fast path for healthy segments. After a failover, thousands of them are checked.
-  const isKept = (id: number) => state.nodes.has(id) && !state.draining.has(id) && !view.isLost(id);
+  const isKept = (id: number) => isStaying(state, id, view);
   if (segment.replicas.length === wanted && segment.replicas.every(isKept)) return null;
   // ⛔ Rehydrate only if the topic has no local retention. Otherwise copying and offloading would alternate forever.
   if (isOffloaded(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
-  const keepers = remainingReplicas(state, segment, view);
+  const keepers = segment.replicas.filter(isKept);
   const awaited = awaitedReplicas(state, { segment, keepers }, view);
   if (keepers.length + awaited.length < wanted) {
     const rotation = Math.floor(attempt / Math.max(1, allSourcesOf(segment, view).length));
@@ -189,7 +186,7 @@ function isLeaving(state: MetadataState, node: number): boolean {
 function goneReplica(
   state: MetadataState,
   subject: { partition: PartitionInfo; segment: SegmentInfo; keepers: readonly number[] },
-  view: Pick<RepairView, "isLost">,
+  view: LossView,
 ): number | undefined {
   const { keepers, segment, partition: { topic: { replicationFactor } } } = subject;
   // ⛔ Drop a lost replica only after it has been replaced, because its node may still return with all the records.
@@ -224,14 +221,13 @@ function surplusReplica(
     worst;
 }
 
-function remainingReplicas(
-  state: MetadataState,
-  segment: SegmentInfo,
-  view: Pick<RepairView, "isLost">,
-): number[] {
-  return segment.replicas.filter((id) =>
-    state.nodes.has(id) && !state.draining.has(id) && !view.isLost(id)
-  );
+/** Whether the node is a member that is neither draining nor lost. */
+function isStaying(state: MetadataState, node: number, view: LossView): boolean {
+  return !isLeaving(state, node) && !view.isLost(node);
+}
+
+function stayingNodes(state: MetadataState, view: LossView): number[] {
+  return [...state.nodes.keys()].filter((id) => isStaying(state, id, view));
 }
 
 /**

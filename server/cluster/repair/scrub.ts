@@ -50,23 +50,6 @@ export interface ScrubParts {
   onCorruption: () => void;
 }
 
-/** Scrub counters. */
-export interface ScrubProgress {
-  /** Number of passes completed since startup. */
-  passes: number;
-  /** Number of segments read, across all passes. */
-  segments: number;
-  bytes: number;
-  /** The current read rate. */
-  bytesPerSecond: number;
-  /** Number of segments remaining in the current pass. 0 between passes. */
-  segmentsLeft: number;
-  /** Number of corrupt segments found since startup. */
-  corrupt: number;
-  /** Number of corrupt internal logs found since startup. The node may be unable to restart from this disk. */
-  corruptInternalLogs: number;
-}
-
 /** Runs the scrub passes over the local log store, and owns their rate limit and metrics. */
 export class Scrub {
   readonly #parts: ScrubParts;
@@ -75,17 +58,24 @@ export class Scrub {
   /** Earliest start time of the next read. */
   #dueMs = -Infinity;
   #nextRateMs = -Infinity;
-  readonly #progress: ScrubProgress = {
+  /** Counters since startup. Only this class modifies them. */
+  readonly progress = {
+    /** Number of completed passes. */
     passes: 0,
+    /** Number of segments read, across all passes. */
     segments: 0,
     bytes: 0,
+    /** The current read rate. */
     bytesPerSecond: 0,
+    /** Number of segments remaining in the current pass. 0 between passes. */
     segmentsLeft: 0,
+    /** Number of corrupt segments found. */
     corrupt: 0,
+    /** Number of corrupt internal logs found. The node may be unable to restart from this disk. */
     corruptInternalLogs: 0,
   };
   readonly metrics: Metrics = [
-    defineRowMetrics({ rows: () => [this.#progress] }, {
+    defineRowMetrics({ rows: () => [this.progress] }, {
       walrus_scrub_passes_total: counter("Complete checksum scans of the disk.", (p) => p.passes),
       walrus_scrub_read_segments_total: counter("Segment replicas scanned.", (p) => p.segments),
       walrus_scrub_read_bytes_total: counter("Bytes scanned for corruption.", (p) => p.bytes),
@@ -103,7 +93,7 @@ export class Scrub {
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
-    this.#progress.bytesPerSecond = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
+    this.progress.bytesPerSecond = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
     this.#job = parts.jobs.register({
       name: "scrub",
       impact: "corruption on this node's disk is detected only when a client reads the data",
@@ -113,10 +103,6 @@ export class Scrub {
     });
   }
 
-  get progress(): ScrubProgress {
-    return { ...this.#progress };
-  }
-
   /** Recomputes the automatic rate when it is due. Summing the stored bytes is too slow to do for each read. */
   #updateRate(): void {
     const { bytesPerSecond, clock, store } = this.#parts;
@@ -124,7 +110,7 @@ export class Scrub {
     this.#nextRateMs = clock.nowMs() + RATE_EVERY_MS;
     const storedBytes = store.stats.fileBytes - store.unusedBytes;
     const rate = Math.max(BYTES_PER_SECOND_MIN, Math.ceil(storedBytes / PASS_SECONDS_MAX));
-    this.#progress.bytesPerSecond = rate;
+    this.progress.bytesPerSecond = rate;
   }
 
   /** Starts the scrub, which runs until {@link stop}. Does nothing if the rate is 0. */
@@ -147,7 +133,7 @@ export class Scrub {
     await this.#wait(FIRST_PASS_AFTER_MS);
     for (;;) {
       const startMs = clock.nowMs();
-      if (await this.#job.run(() => this.#pass())) this.#progress.passes++;
+      if (await this.#job.run(() => this.#pass())) this.progress.passes++;
       await this.#wait(Math.max(0, startMs + PASS_MS_MIN - clock.nowMs()));
     }
   }
@@ -160,10 +146,10 @@ export class Scrub {
     const names = all.filter(isSegmentLogName);
     // Start at a random segment. Otherwise a node that restarts often would never reach the last segments.
     const first = names.length > 0 ? random.nextU32() % names.length : 0;
-    this.#progress.segmentsLeft = names.length;
+    this.progress.segmentsLeft = names.length;
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
       await this.#read(name);
-      this.#progress.segmentsLeft--;
+      this.progress.segmentsLeft--;
     }
   }
 
@@ -174,9 +160,9 @@ export class Scrub {
     const log = store.get(name);
     if (!log || !isSealed(target) || log.damage.length > 0) return;
     const corruption = await this.#readThrough(log, { canRepair: true });
-    this.#progress.segments++;
+    this.progress.segments++;
     if (corruption === null) return;
-    this.#progress.corrupt++;
+    this.progress.corrupt++;
     logger.log("warn", "scrub found a corrupt frame in a segment", {
       ...target,
       reason: corruption.message,
@@ -194,7 +180,7 @@ export class Scrub {
     const log = store.get(name);
     const corruption = log ? await this.#readThrough(log, { canRepair: false }) : null;
     if (corruption === null) return;
-    this.#progress.corruptInternalLogs++;
+    this.progress.corruptInternalLogs++;
     logger.log("error", "scrub found a corrupt frame in an internal log: replace the disk", {
       log: name,
       reason: corruption.message,
@@ -241,10 +227,10 @@ export class Scrub {
   /** Charges `bytes` to the rate limit, and waits accordingly. */
   async #throttle(bytes: number): Promise<void> {
     this.#job.progressed();
-    this.#progress.bytes += bytes;
+    this.progress.bytes += bytes;
     const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#parts.clock.nowMs();
     this.#updateRate();
-    const chargedMs = charged / this.#progress.bytesPerSecond * 1000;
+    const chargedMs = charged / this.progress.bytesPerSecond * 1000;
     // Credit the time spent reading. Otherwise a high rate could never be reached.
     this.#dueMs = Math.max(this.#dueMs, nowMs - READ_MS_MAX) + chargedMs;
     await this.#wait(Math.max(0, this.#dueMs - nowMs));

@@ -90,7 +90,7 @@ interface TimedSlice {
 /** Runs the steps that `Repair` starts, and reserves disk space for their copies. */
 export class StepRunner {
   /** Totals since startup. A move also counts as a copy and as a drop. */
-  readonly counts = { copied: 0, dropped: 0, moved: 0, movedBytes: 0 };
+  readonly counts = { copied: 0, dropped: 0, failed: 0, moved: 0, movedBytes: 0 };
   readonly #parts: StepRunnerParts;
   readonly #log: AggregatedLog<keyof typeof LOG_TEXTS>;
   /** Bytes copied to a node since its latest volume report, keyed by that report. */

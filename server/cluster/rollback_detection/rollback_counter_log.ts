@@ -15,7 +15,7 @@
  * @module
  */
 
-import { ByteReader, ByteWriter, readList } from "../../../world/mod.ts";
+import { decodeField, encodeField, list, struct, u64, uuid } from "../../../world/mod.ts";
 import {
   batchOf,
   CorruptionError,
@@ -32,10 +32,15 @@ const READ_BYTES = 4096;
 
 /** A rollback counter received from a peer. */
 export interface PeerCounter {
+  incarnation: string;
   /** The node epoch that sent the counter. */
   nodeEpoch: string;
   counter: number;
 }
+
+const PEER_COUNTERS = list(
+  struct<PeerCounter>({ incarnation: uuid, nodeEpoch: uuid, counter: u64 }),
+);
 
 /** Peer counters, by incarnation. */
 export type PeerCounters = Map<string, PeerCounter>;
@@ -87,7 +92,7 @@ export class RollbackCounterLog {
       .sort((a, b) => firstCounterOf(a) - firstCounterOf(b));
     const peerCounters: PeerCounters = new Map();
     for (const log of logs) {
-      for (const [node, counter] of await readPeerCounters(log)) peerCounters.set(node, counter);
+      for (const peer of await readPeerCounters(log)) peerCounters.set(peer.incarnation, peer);
     }
     return new RollbackCounterLog(store, { logs, peerCounters, recordsMax });
   }
@@ -105,7 +110,7 @@ export class RollbackCounterLog {
     const before = Math.max(this.counterAtStart, ...this.#old.map(lastCounterOf));
     const log = this.#log ??= this.#store.create(`${LOG_PREFIX}${before}`, { durability: "each" });
     const { endPosition } = log;
-    const written = log.append(batchOf(encode(peerCounters)));
+    const written = log.append(batchOf(encodeField(PEER_COUNTERS, [...peerCounters.values()])));
     if (log.endPosition > endPosition) this.appends++;
     const position = await written;
     while (this.#old.length > 0) await this.#store.delete(this.#old.pop()!.name);
@@ -122,29 +127,17 @@ function lastCounterOf(log: Log): number {
   return firstCounterOf(log) + log.endPosition - 1;
 }
 
-function encode(peerCounters: PeerCounters): Uint8Array {
-  const writer = new ByteWriter().u32(peerCounters.size);
-  for (const [incarnation, { nodeEpoch, counter }] of peerCounters) {
-    writer.uuid(incarnation).uuid(nodeEpoch).u64(counter);
-  }
-  return writer.view;
-}
-
 /**
  * Reads the peer counters from the last record, or returns none if it is corrupt. A rolled-back peer may then go
  * undetected, but no healthy peer is rejected.
  */
-async function readPeerCounters(log: Log): Promise<[string, PeerCounter][]> {
+async function readPeerCounters(log: Log): Promise<PeerCounter[]> {
   if (log.endPosition === log.startPosition) return [];
   try {
     const { bytes } = await log.read(log.endPosition - 1, { maxBytes: READ_BYTES });
     const records = new RecordReader(bytes);
     records.next();
-    const reader = new ByteReader(records.payload());
-    return readList(
-      reader,
-      () => [reader.uuid(), { nodeEpoch: reader.uuid(), counter: reader.u64() }],
-    );
+    return decodeField(PEER_COUNTERS, records.payload());
   } catch (error) {
     if (error instanceof CorruptionError) return [];
     throw error;

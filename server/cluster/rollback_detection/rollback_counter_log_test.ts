@@ -7,7 +7,7 @@ import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
 const EPOCH = "00000001-7654-8210-9edc-ba9876543210";
 const NODE = "01234567-89ab-4def-8123-456789abcdef";
 const peerCountersUpTo = (counter: number): PeerCounters =>
-  new Map([[NODE, { nodeEpoch: EPOCH, counter }]]);
+  new Map([[NODE, { incarnation: NODE, nodeEpoch: EPOCH, counter }]]);
 
 /** A simulated drive, and the state that a process reads from it. */
 function setUp(seed = 1, options: { recordsMax?: number } = {}) {

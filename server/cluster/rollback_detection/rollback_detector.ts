@@ -87,7 +87,7 @@ export class RollbackDetector {
     counter: number,
   ): void {
     if (counter <= (this.#peerCounters.get(incarnation)?.counter ?? 0)) return;
-    this.#peerCounters.set(incarnation, { nodeEpoch, counter });
+    this.#peerCounters.set(incarnation, { incarnation, nodeEpoch, counter });
     this.#hasUnsaved = true;
   }
 
