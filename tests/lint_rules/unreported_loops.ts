@@ -28,7 +28,7 @@ const AT_START = "it runs during startup, and logs why it is waiting";
 export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/broker/topic_admin.ts #proposeWithinLimits": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
-  "server/features/backup/backup.ts deferDeletes": CANNOT_FAIL,
+  "server/features/backup/backup.ts #deferDeletes": CANNOT_FAIL,
   "server/features/backup/backup.ts start":
     "failures show in `walrus_backup_lag_seconds` and `check`",
   "server/features/backup/guard.ts #scheduleCheck":

@@ -45,7 +45,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       const failover = this.#failover = new Failover({`,
   }),
   uncommittedUploaded: bug("rule 2: only committed records are uploaded", "Rule 2:", {
-    file: "server/features/backup/backup_calls.ts",
+    file: "server/features/backup/backup.ts",
     from: "const { bytes, offset, position } = led.writer.committed;",
     to: "const { payloadBytes: bytes, endOffset: offset, endPosition: position } = led.writer.log;",
   }),
@@ -105,7 +105,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     {
       file: SWEEP,
       from: "id !== null && await oldest.isGone(id)",
-      to: "id !== null && infoOf(oldest.state, id) === undefined",
+      to: "id !== null && segmentWith(oldest.state, id) === undefined",
     },
   ),
   sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
@@ -385,7 +385,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   neededTailSwept: bug("M6: tail objects are retained while a restore point needs them", "Rule 7", {
     file: SWEEP,
-    from: "if (await this.#lengthOf(chunk) < Math.min(chunk.to, sealedLength ?? Infinity)) return;",
+    from: "if (await this.#lengthOf(chunk) < neededLength) return;",
     to: "",
   }),
   timeOfPlanner: bug("M7: timestamps come from the object store", "M7:", {

@@ -23,7 +23,7 @@ const nodeBug = bugIn("tests/sim/bucket/folds_test.ts");
 export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   manifestNotReadBack: nodeBug("F1: a manifest is read back before its fold", "F1:", {
     file: "server/features/backup/folding.ts",
-    from: "await readManifest(this.#parts, { name, sha256 });",
+    from: "await readManifest(this.#context, { name, sha256 });",
     to: "",
   }),
   changedSegmentFolded: stateBug("F1: a fold identifies each of its segments", "F1:", {

@@ -7,20 +7,20 @@
 
 import { backupFolderOf, MANIFEST_SEGMENTS_MAX, type StoredObject } from "../../metadata/mod.ts";
 import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
-import type { RaftNode } from "../../../raft/mod.ts";
 import type { Timer } from "../../../world/mod.ts";
-import { type BucketBounds, type BucketConfig, RejectedError } from "../../common/mod.ts";
-import type { AppendMeter, Segments } from "../../replication/mod.ts";
-import type { Endpoints, Peers } from "../../rpc/mod.ts";
+import { type BucketBounds, RejectedError } from "../../common/mod.ts";
+import { type Endpoints, serve } from "../../rpc/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import {
   type Appointment,
   type AppointmentResponse,
+  BACKUP_RPC,
   type BackupContext,
+  type BackupParts,
   type BackupStatus,
   callerOf,
+  type LogEnd,
   type PlannerStatus,
-  serveBackup,
   type UploadJob,
   type UploadResult,
 } from "./backup_calls.ts";
@@ -38,7 +38,7 @@ const PLANNER_TERM_MS = 15_000;
 /** Maximum read rate for a backlog. It is raised to twice the append rate if that is higher. */
 const BYTES_PER_SECOND_MAX = 100_000_000;
 
-/** Default values of `BackupParts.bounds`. */
+/** Default values of `NodeConfig.bounds.bucket`. */
 export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   cycleMsMax: 3_600_000,
   sweepEveryMs: 86_400_000,
@@ -66,24 +66,15 @@ const UNKNOWN: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
   sweepError: null,
 };
 
-/** Dependencies of {@link Backup}. */
-export interface BackupParts
-  extends Omit<BackupContext, keyof BucketBounds | keyof BucketConfig | "call" | "writer"> {
-  config: BucketConfig;
-  bounds?: Partial<BucketBounds> | undefined;
-  nodeEpoch: string;
-  raft: Pick<RaftNode, "isLeader" | "status">;
-  peers: Pick<Peers, "call">;
-  segments: Pick<Segments, "led" | "replicas">;
-  meter: Pick<AppendMeter, "peakBytesPerSecond">;
-  isDiskFull: () => boolean;
-}
-
 /** Owns the node's uploader, the backup status and, if appointed, the planner. Exists only on nodes with a bucket. */
 export class Backup {
-  readonly endpoints: Endpoints;
-  readonly #parts: BackupParts;
-  readonly #context: BackupContext;
+  readonly endpoints: Endpoints = serve(BACKUP_RPC, {
+    appoint: (appointment) => this.#handleAppointment(appointment),
+    ends: (segments) => segments.map((segment) => this.#committedEndOf(...segment)),
+    deferDeletes: (ms) => this.#deferDeletes(ms),
+    upload: (job) => this.#upload(job),
+  });
+  readonly context: BackupContext;
   readonly #stop = new AbortController();
   readonly #uploader: Uploader;
   /** Time at which this node started or the backup moved to another folder. */
@@ -142,25 +133,23 @@ export class Backup {
   ];
 
   constructor(parts: BackupParts) {
-    const { bounds, config, nodeEpoch, nodeId } = parts;
-    this.endpoints = serveBackup(parts, this);
-    this.#parts = parts;
-    this.#context = {
+    const { config, self } = parts;
+    this.context = {
       ...parts,
-      ...config,
+      ...config.bucket!,
       ...BUCKET_BOUNDS,
-      ...bounds,
-      writer: writerOf({ id: nodeId, nodeEpoch }),
+      ...config.bounds?.bucket,
+      writer: writerOf(self),
       call: callerOf(parts, this.endpoints),
     };
-    this.#uploader = new Uploader(this.#context, this.#stop.signal);
+    this.#uploader = new Uploader(this.context, this.#stop.signal);
     this.#startedMs = parts.clock.nowMs();
   }
 
   start(): void {
-    const { clock, everyMs } = this.#context;
+    const { clock, everyMs } = this.context;
     this.#timer = clock.after(Math.min(APPOINT_MS, everyMs / 2), async () => {
-      if (this.#parts.raft.isLeader) await this.#appoint();
+      if (this.context.raft.isLeader) await this.#appoint();
       if (!this.#stop.signal.aborted) this.start();
     });
   }
@@ -174,14 +163,14 @@ export class Backup {
 
   /** The backup status, from metadata and from the Raft leader's latest report. */
   get status(): BackupStatus {
-    const folder = this.#followFolder(), { clock, metadata } = this.#context;
+    const folder = this.#followFolder(), { clock, metadata } = this.context;
     const { conflict, damage, missing } = metadata.state.backup;
     const ageOf = (ms: number | null) => Math.round(clock.nowMs() - (ms ?? this.#startedMs));
     return {
       ...this.#status,
       folder,
       backupLagMs: ageOf(this.#currentMs),
-      lagThresholdMs: Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * this.#context.everyMs),
+      lagThresholdMs: Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * this.context.everyMs),
       error: conflict ?? this.#status.error,
       isCopy: conflict !== null,
       damage,
@@ -195,10 +184,10 @@ export class Backup {
 
   /** Returns the current backup folder. Resets the status and stops the planner if the folder has changed. */
   #followFolder(): string {
-    const folder = backupFolderOf(this.#context.metadata.state, this.#context.clusterId);
+    const folder = backupFolderOf(this.context.metadata.state, this.context.clusterId);
     if (folder === this.#folder) return folder;
     this.#endPlanning();
-    if (this.#folder !== null) this.#startedMs = this.#context.clock.nowMs();
+    if (this.#folder !== null) this.#startedMs = this.context.clock.nowMs();
     this.#folder = folder;
     this.#status = UNKNOWN;
     this.#currentMs = this.#verifiedMs = null;
@@ -207,19 +196,27 @@ export class Backup {
 
   /** Uploads a compacted segment. See {@link uploadNewLog}. */
   uploadNewLog(log: NewLogUpload): Promise<StoredObject> {
-    const context = { ...this.#context, folder: this.#followFolder() };
+    const context = { ...this.context, folder: this.#followFolder() };
     return uploadNewLog(context, { ...log, signal: this.#stop.signal });
   }
 
   /** Defers an obsolete log's deletion until the cycle ends, unless the disk is full. Returns whether it did. */
   isDeleteDeferred(name: string): boolean {
-    if (this.#pendingDeletes.has(name) || this.#parts.isDiskFull()) return false;
+    if (this.#pendingDeletes.has(name) || this.context.isDiskFull()) return false;
     return this.#deferredDeletes?.names.add(name) !== undefined;
   }
 
+  /** ⛔ Rule 2 (docs/internals/backup.md). Uncommitted records may never become part of the segment. */
+  #committedEndOf(partition: string, number: number): LogEnd | null {
+    const led = this.context.segments.led(partition);
+    if (led?.number !== number) return null;
+    const { bytes, offset, position } = led.writer.committed;
+    return { position, offset, bytes };
+  }
+
   /** Uploads one object at the planner's request. */
-  upload(job: UploadJob): Promise<UploadResult> {
-    const max = Math.max(BYTES_PER_SECOND_MAX, 2 * this.#parts.meter.peakBytesPerSecond);
+  #upload(job: UploadJob): Promise<UploadResult> {
+    const max = Math.max(BYTES_PER_SECOND_MAX, 2 * this.context.meter.peakBytesPerSecond);
     const rateLimit = {
       ...job.rateLimit,
       bytesPerSecond: Math.min(job.rateLimit.bytesPerSecond, max),
@@ -228,24 +225,23 @@ export class Backup {
   }
 
   /** Performs the deferred deletions, and defers new ones for `ms` milliseconds. See `BACKUP_RPC`. */
-  deferDeletes(ms: number): null {
-    const { clock, segments } = this.#parts;
+  #deferDeletes(ms: number): void {
+    const { clock, segments } = this.context;
     const names = [...this.#deferredDeletes?.names ?? []];
     this.#deferredDeletes?.end.cancel();
-    if (this.#stop.signal.aborted) return null;
+    if (this.#stop.signal.aborted) return;
     this.#deferredDeletes = ms > 0
-      ? { names: new Set(), end: clock.after(ms, () => this.deferDeletes(0)) }
+      ? { names: new Set(), end: clock.after(ms, () => this.#deferDeletes(0)) }
       : null;
-    if (names.length === 0) return null;
+    if (names.length === 0) return;
     for (const name of names) this.#pendingDeletes.add(name);
     segments.replicas.segmentsRemoved(null)
       .then(() => names.forEach((name) => this.#pendingDeletes.delete(name)));
-    return null;
   }
 
   async #appoint(): Promise<void> {
-    const { call, clock, isLive, metadata, nodeId } = this.#context;
-    const { term } = this.#parts.raft.status;
+    const { call, clock, isLive, metadata, nodeId } = this.context;
+    const { term } = this.context.raft.status;
     if (term !== this.#appointed.term) {
       this.#appointed = { node: nodeId, term, count: 0, sweepsAtOnce: false };
     }
@@ -288,30 +284,30 @@ export class Backup {
   }
 
   #updateStatus({ backupLagMs, unverifiedMs, ...status }: PlannerStatus): void {
-    if (unverifiedMs !== null) this.#verifiedMs = this.#context.clock.nowMs() - unverifiedMs;
+    if (unverifiedMs !== null) this.#verifiedMs = this.context.clock.nowMs() - unverifiedMs;
     this.#status = {
       ...status,
       restorePointMs: status.restorePointMs ?? this.#status.restorePointMs,
     };
     if (backupLagMs === null) return;
-    const currentMs = this.#context.clock.nowMs() - backupLagMs;
+    const currentMs = this.context.clock.nowMs() - backupLagMs;
     this.#currentMs = Math.max(this.#currentMs ?? -Infinity, currentMs);
   }
 
   /** Handles an appointment by starting, renewing or stopping this node's planner. */
-  onAppoint(appointment: Appointment): AppointmentResponse {
+  #handleAppointment(appointment: Appointment): AppointmentResponse {
     const { planner, status, sweepsAtOnce, tenure, wasUnshared } = appointment;
-    const { clock, nodeId, raft } = this.#parts, uploader = this.#uploader;
+    const { clock, nodeId, raft } = this.context, uploader = this.#uploader;
     const folder = this.#followFolder();
     if (!raft.isLeader && appointment.folder === folder) this.#updateStatus(status);
     this.#wasUnshared = wasUnshared;
-    const isUnshared = this.#parts.unseenNodes().length > 0;
+    const isUnshared = this.context.unseenNodes().length > 0;
     const isAppointed = planner === nodeId && appointment.folder === folder &&
       !this.#stop.signal.aborted;
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
     if (!isAppointed) return { isUnshared, planned: null };
     const planning = this.#planning ??= {
-      planner: new Planner({ ...this.#context, folder }, {
+      planner: new Planner({ ...this.context, folder }, {
         uploader,
         sweepsAtOnce,
         applied: () => raft.status.applied,

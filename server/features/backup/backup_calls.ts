@@ -1,15 +1,12 @@
 /**
  * The backup's RPCs between nodes, and the types that its components share.
  *
- * Rule 2 is defined in docs/internals/backup.md.
- *
  * @module
  */
 
-import type { Crc32c, LogStore } from "../../../storage/mod.ts";
-import type { Clock, Logger, ObjectStore, Random } from "../../../world/mod.ts";
+import type { LogStore } from "../../../storage/mod.ts";
+import type { ObjectStore } from "../../../world/mod.ts";
 import {
-  type BackgroundJobs,
   type BucketBounds,
   type BucketConfig,
   CallTimeoutError,
@@ -17,8 +14,6 @@ import {
   REQUEST_TIMEOUT_MS,
   withLimit,
 } from "../../common/mod.ts";
-import type { Metadata, MetadataMachine } from "../../metadata/mod.ts";
-import type { Segments } from "../../replication/mod.ts";
 import {
   defineService,
   type Endpoints,
@@ -28,7 +23,9 @@ import {
   type RpcMethod,
   serve,
 } from "../../rpc/mod.ts";
-import type { SegmentHeader } from "./data_object.ts";
+import type { NodeContext } from "../contract/mod.ts";
+import type { Metadata } from "../../metadata/mod.ts";
+import type { ObjectSource, SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
 
@@ -138,7 +135,7 @@ export const BACKUP_RPC = defineService("backup", {
   /** Returns the committed ends of these open segments, or `null` for a segment that the node does not lead. */
   ends: rpc<readonly (readonly [string, number])[], (LogEnd | null)[]>(),
   /** Performs the deferred log deletions, and defers new ones for the given number of milliseconds. */
-  deferDeletes: rpc<number, null>(),
+  deferDeletes: rpc<number, void>(),
   upload: rpc<UploadJob, UploadResult>(),
 });
 
@@ -153,28 +150,27 @@ export type CallNode = <Name extends keyof BackupHandlers>(
   timeoutMs?: number,
 ) => Promise<Awaited<ReturnType<BackupHandlers[Name]>>>;
 
-/** Dependencies shared by all backup components of a node. */
-export interface BackupContext extends BucketConfig, BucketBounds {
-  readonly nodeId: number;
-  readonly clusterId: string;
-  /** See `writerOf()`. */
-  readonly writer: string;
+/** The node's components, with the object store in place of the log store. */
+export interface BackupParts
+  extends Omit<NodeContext, "metadata" | "peers" | "store">, ObjectSource {
+  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+  readonly peers: Pick<Peers, "call">;
   readonly store: ObjectStore;
   readonly buildObject: ObjectBuilder;
   readonly logs: Pick<LogStore, "get">;
-  readonly machine: Pick<MetadataMachine, "encodeInSteps" | "follow" | "index">;
-  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
-  readonly isLive: (node: number) => boolean;
   /** Returns the nodes that appear to use a different bucket than this node. */
   readonly unseenNodes: () => readonly number[];
+  /** Returns `null` if all nodes are confirmed to share this node's bucket, otherwise the reason. */
+  readonly sharingProblem: () => string | null;
   /** Makes the next request verify the bucket's identity first. */
   readonly recheckBucket: () => void;
+}
+
+/** Dependencies and settings shared by all backup and tiered storage components of a node. */
+export interface BackupContext extends BackupParts, BucketConfig, BucketBounds {
+  /** See `writerOf()`. */
+  readonly writer: string;
   readonly call: CallNode;
-  readonly random: Random;
-  readonly clock: Clock;
-  readonly crc32c: Crc32c;
-  readonly logger: Logger;
-  readonly jobs: BackgroundJobs;
 }
 
 /** A context that is bound to one backup folder. A planner stops when the backup moves. */
@@ -184,10 +180,7 @@ export interface FolderContext extends BackupContext {
 }
 
 /** Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the same timeout. */
-export function callerOf(
-  { clock, nodeId, peers }: { clock: Clock; nodeId: number; peers: Pick<Peers, "call"> },
-  own: Endpoints,
-): CallNode {
+export function callerOf({ clock, nodeId, peers }: BackupParts, own: Endpoints): CallNode {
   return (async (node, name, request, timeoutMs = REQUEST_TIMEOUT_MS) => {
     const method: RpcMethod<unknown, unknown> = BACKUP_RPC[name];
     if (node !== nodeId) return await method.call(peers, node, request, { timeoutMs });
@@ -199,32 +192,10 @@ export function callerOf(
   }) as CallNode;
 }
 
-/** Serves {@link BACKUP_RPC}. `backup` is `null` on a node without a bucket, which rejects all calls. */
-export function serveBackup(
-  { nodeId, segments }: { nodeId: number; segments: Pick<Segments, "led"> },
-  backup: {
-    onAppoint(appointment: Appointment): AppointmentResponse;
-    deferDeletes(ms: number): null;
-    upload(job: UploadJob): Promise<UploadResult>;
-  } | null,
-): Endpoints {
-  const requireBackup = () => {
-    if (backup === null) throw new RejectedError(`node ${nodeId} was started without --bucket`);
-    return backup;
+/** Serves {@link BACKUP_RPC} on a node without a bucket. */
+export function rejectBackupCalls(nodeId: number): Endpoints {
+  const reject = () => {
+    throw new RejectedError(`node ${nodeId} was started without --bucket`);
   };
-  return serve(BACKUP_RPC, {
-    appoint: (appointment) => requireBackup().onAppoint(appointment),
-    ends: (requested) => {
-      requireBackup();
-      return requested.map(([partition, number]) => {
-        const led = segments.led(partition);
-        if (led?.number !== number) return null;
-        // ⛔ Rule 2. Uncommitted records may never become part of the segment.
-        const { bytes, offset, position } = led.writer.committed;
-        return { position, offset, bytes };
-      });
-    },
-    deferDeletes: (ms) => requireBackup().deferDeletes(ms),
-    upload: (job) => requireBackup().upload(job),
-  });
+  return serve(BACKUP_RPC, { appoint: reject, ends: reject, deferDeletes: reject, upload: reject });
 }

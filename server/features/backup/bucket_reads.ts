@@ -7,7 +7,13 @@
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../../storage/mod.ts";
 import { type Clock, MalformedError } from "../../../world/mod.ts";
-import { bisect, BoundedMap, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
+import {
+  bisect,
+  BoundedMap,
+  REQUEST_TIMEOUT_MS,
+  UnavailableError,
+  withLimit,
+} from "../../common/mod.ts";
 import {
   foldedRangeOf,
   isFolded,
@@ -127,10 +133,7 @@ async function attempt<T>(
       if (isNonBlocking) throw error;
       const leftMs = deadlineMs - clock.nowMs();
       if (leftMs <= 0) throw failed(`the request timed out after ${waitMsMax} ms`);
-      const { promise: timeout, resolve } = Promise.withResolvers<void>();
-      const timer = clock.after(leftMs, resolve);
-      await Promise.race([error.arrival, timeout]);
-      timer.cancel();
+      await withLimit(clock, leftMs, error.arrival);
     }
   }
 }

@@ -30,7 +30,6 @@ import {
   RecordReader,
 } from "../../../storage/mod.ts";
 import {
-  ByteReader,
   ByteWriter,
   decodeField,
   type Field,
@@ -49,7 +48,7 @@ import {
   u64,
 } from "../../../world/mod.ts";
 import type { Digest } from "../../replication/mod.ts";
-import type { SegmentId } from "./names.ts";
+import type { ChunkId, SegmentId } from "./names.ts";
 
 /** Format version of all objects in the bucket. */
 export const BUCKET_FORMAT = 2;
@@ -287,6 +286,11 @@ export async function readTailIndex(source: ObjectSource, name: string): Promise
   return chunks;
 }
 
+/** Returns the segment and the positions that a chunk contains. */
+export function chunkIdOf({ count, partition, position, segment, topicEpoch }: Chunk): ChunkId {
+  return { partition, topicEpoch, segment, from: position, to: position + count };
+}
+
 /** Adds the object name to decoding errors. An object that ends in zeros has an empty index with a valid checksum. */
 function decodeIndex<T>(
   field: Field<T>,
@@ -371,15 +375,6 @@ async function checkedRecords(
     firstOffset: offset,
     isContinued: false,
   };
-}
-
-/** Decodes the header from the first kilobyte of a segment object. @throws {MalformedError} */
-export function decodeSegmentHeader(start: Uint8Array): SegmentHeader {
-  const reader = new ByteReader(start);
-  if (reader.u32() !== MAGIC) throw new MalformedError("This is not a Walrus object.");
-  validateBucketFormat(reader.u8());
-  reader.u8();
-  return JSON.parse(reader.string());
 }
 
 /** @throws {MalformedError} if the object has an unsupported format version. */

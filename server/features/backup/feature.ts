@@ -9,7 +9,7 @@ import type { ObjectStore } from "../../../world/mod.ts";
 import { RejectedError } from "../../common/mod.ts";
 import { isOffloaded } from "../../metadata/mod.ts";
 import type { BaseContext, Feature, NodeContext } from "../contract/mod.ts";
-import { serveBackup } from "./backup_calls.ts";
+import { rejectBackupCalls } from "./backup_calls.ts";
 import type * as Code from "./mod.ts";
 import { moveBackup, type MovedBackup } from "./move_backup.ts";
 
@@ -77,21 +77,13 @@ export function backupFeature(context: NodeContext, bucket: Bucket | undefined):
   const backup = new code.Backup({
     ...context,
     ...objects,
-    config: config.bucket!,
-    bounds: config.bounds?.bucket,
     logs: context.store,
     buildObject,
     recheckBucket: () => guard.recheck(),
     unseenNodes: () => guard.health.unseenNodes,
-  });
-  const tiers = new code.Tiers({
-    ...context,
-    ...objects,
-    digest: context.link.digest,
-    bounds: { ...code.BUCKET_BOUNDS, ...config.bounds?.bucket },
     sharingProblem: () => guard.notSharedReason,
-    everyMs: config.monitorCheckMs,
   });
+  const tiers = new code.Tiers(backup.context);
   return {
     calls: { moveBackup: () => moveBackup(context) },
     endpoints: [backup.endpoints],
@@ -111,7 +103,7 @@ function withoutBucket(context: NodeContext): BackupFeature {
   const reason = "backup is not configured on this node: start the nodes with --bucket";
   return {
     calls: { moveBackup: () => Promise.reject(new RejectedError(reason)) },
-    endpoints: [serveBackup(context, null)],
+    endpoints: [rejectBackupCalls(context.nodeId)],
     metrics: [],
     onRegistered() {
       const partitions = context.metadata.state.partitions.values();

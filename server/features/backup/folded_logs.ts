@@ -14,20 +14,13 @@ import {
   type MetadataState,
   type SegmentInfo,
 } from "../../metadata/mod.ts";
-import type { RangeSegments } from "../../replication/mod.ts";
+import type { RangeSegments, SegmentTarget } from "../../replication/mod.ts";
 import type { ObjectSource } from "./data_object.ts";
 import { type Folded, readRange } from "./manifest.ts";
-import { isUnusable } from "./object_check.ts";
+import { unlessUnusable } from "./object_check.ts";
 
 /** Maximum number of cached manifests. Few are needed, because a listing returns a range's objects consecutively. */
 const MANIFESTS_MAX = 64;
-
-/** Identifies one generation of a segment. */
-export interface LogId {
-  readonly partition: string;
-  readonly segment: number;
-  readonly generation?: number | undefined;
-}
 
 /** One metadata state, with a cache of the manifests that it references. */
 export class FoldedLogs {
@@ -46,7 +39,7 @@ export class FoldedLogs {
    *
    * @throws {ObjectStoreError} if the bucket is unavailable.
    */
-  async isGone(id: LogId): Promise<boolean | null> {
+  async isGone(id: SegmentTarget): Promise<boolean | null> {
     const partition = this.state.partitions.get(id.partition);
     const range = partition && foldedRangeOf(partition, id.segment);
     if (partition === undefined || range === undefined) return this.state.isGone(id);
@@ -59,7 +52,7 @@ export class FoldedLogs {
   }
 
   /** Returns the folded segment with this id, or `undefined` if there is none or its manifest is unreadable. */
-  async find(id: LogId): Promise<SegmentInfo | undefined> {
+  async find(id: SegmentTarget): Promise<SegmentInfo | undefined> {
     const partition = this.state.partitions.get(id.partition);
     const range = partition && foldedRangeOf(partition, id.segment);
     const segment = range && (await this.#segmentsOf({ partition, range }))?.withNumber(id.segment);
@@ -75,11 +68,8 @@ export class FoldedLogs {
   /** Also tries the current folder, because an old state may reference a folder that was copied and then deleted. */
   async #load(folded: Folded): Promise<RangeSegments | null> {
     for (const folder of new Set([folded.range.stored!, this.#source.folder])) {
-      try {
-        return await readRange(this.#source, folded, folder);
-      } catch (error) {
-        if (!isUnusable(error)) throw error;
-      }
+      const segments = await unlessUnusable(readRange(this.#source, folded, folder));
+      if (segments !== null) return segments;
     }
     return null;
   }

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type ObjectStore, sha256Of } from "../../../world/mod.ts";
+import { sha256Of } from "../../../world/mod.ts";
 import type { BucketBounds } from "../../common/mod.ts";
 import {
   estimatedSnapshotBytes,
@@ -17,7 +17,6 @@ import {
   isFolded,
   isOffloaded,
   localRetentionOf,
-  type Metadata,
   METADATA_WARNING_BYTES,
   neededUnfolded,
   type PartitionInfo,
@@ -27,14 +26,8 @@ import {
   type UnfoldedSegment,
   withAborts,
 } from "../../metadata/mod.ts";
-import {
-  earliestWallMs,
-  firstRetained,
-  openPartOf,
-  type SegmentClock,
-  type Segments,
-} from "../../replication/mod.ts";
-import type { ObjectSource } from "./data_object.ts";
+import { firstRetained, openPartOf } from "../../replication/mod.ts";
+import type { BackupContext } from "./backup_calls.ts";
 import { encodeManifest, type Folded, readManifest, readRange } from "./manifest.ts";
 import { manifestObjectName } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
@@ -45,32 +38,20 @@ const RETURNING_MAX = 10_000;
 /** Size limits for folds. */
 export type FoldBounds = Pick<BucketBounds, "foldEntriesMin" | "manifestSegmentsMax">;
 
-/** Dependencies of {@link Folding}. */
-export interface FoldingParts extends ObjectSource {
-  store: Pick<ObjectStore, "get" | "put">;
-  metadata: Pick<Metadata, "propose" | "state">;
-  segments: Pick<Segments, "led">;
-  clock: SegmentClock;
-  bounds: FoldBounds;
-}
-
 /** A segment or folded range that is due for background work. */
 export interface Due {
   readonly partition: PartitionInfo;
   readonly segment: SegmentInfo;
 }
 
-/** An error whose message contains no topic name, so it can be shown to any user who may run `check`. */
-export class ReportedError extends Error {}
-
 /** Finds due work in the partitions that this node leads, and performs one unit of it per call. */
 export class Folding {
-  readonly #parts: FoldingParts;
+  readonly #context: BackupContext;
   /** Small ranges whose manifests are lost. They are skipped, so that later segments can still be folded. */
   readonly #unreadable: WeakSet<SegmentInfo> = new WeakSet();
 
-  constructor(parts: FoldingParts) {
-    this.#parts = parts;
+  constructor(context: BackupContext) {
+    this.#context = context;
   }
 
   /** Returns the first entry of each partition's next fold. */
@@ -89,11 +70,11 @@ export class Folding {
     const { topicEpoch, name: partitionName } = partition;
     const id = { partition: partitionName, sequence, sha256 };
     const name = manifestObjectName(folder, { ...id, topicEpoch });
-    await this.#parts.store.put(name, bytes);
+    await this.#context.store.put(name, bytes);
     // ⛔ F1. Read the manifest back, because after `foldSegments` commits it is the only record of these segments.
-    await readManifest(this.#parts, { name, sha256 });
+    await readManifest(this.#context, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
-    await this.#parts.metadata.propose({ kind: "foldSegments", ...id, folder, replaced });
+    await this.#context.metadata.propose({ kind: "foldSegments", ...id, folder, replaced });
   }
 
   /** Encodes the manifest. This is a separate method so that the decoded rows are freed before V8 promotes them. */
@@ -111,7 +92,7 @@ export class Folding {
 
   async #segmentsOf(folded: Folded): Promise<FoldedSegment[]> {
     try {
-      return (await readRange(this.#parts, folded)).all();
+      return (await readRange(this.#context, folded)).all();
     } catch (error) {
       if (isUnusable(error)) this.#unreadable.add(folded.range);
       throw error;
@@ -119,9 +100,11 @@ export class Folding {
   }
 
   #nextRun(partition: PartitionInfo, folder: string): SegmentInfo[] | null {
-    const isFoldable = foldableIn(partition, { folder, queues: this.#parts.metadata.state.queues });
+    const { foldEntriesMin, manifestSegmentsMax, metadata } = this.#context;
+    const isFoldable = foldableIn(partition, { folder, queues: metadata.state.queues });
     return nextRunOf(partition.segments, {
-      ...this.#parts.bounds,
+      foldEntriesMin,
+      manifestSegmentsMax,
       isFoldable: (entry) => isFoldable(entry) && !this.#unreadable.has(entry),
     });
   }
@@ -138,12 +121,12 @@ export class Folding {
   /** Removes the expired segments of the range from metadata. The manifest is not modified. */
   async trim({ partition, segment }: Due): Promise<void> {
     const range = segment as FoldedRange;
-    const all = (await readRange(this.#parts, { partition, range })).all();
+    const all = (await readRange(this.#context, { partition, range })).all();
     if (!this.#isCurrent(partition) || partition.segments[0] !== range) return;
     const first = this.#firstRetained(partition, all);
     const rest = all.filter(({ number }) => number >= first);
     if (rest.length === 0 || rest.length === all.length) return;
-    await this.#parts.metadata.propose({
+    await this.#context.metadata.propose({
       kind: "trimFolded",
       ...namesOf(partition, range),
       rest: summaryOf(rest),
@@ -152,9 +135,9 @@ export class Folding {
 
   /** Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no longer the leader. */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
-    const { clock, segments } = this.#parts, led = segments.led(partition.name);
+    const { clock, segments } = this.#context, led = segments.led(partition.name);
     if (led === undefined) return 0;
-    const view = { ...openPartOf(led), wallMs: earliestWallMs(clock) };
+    const view = { ...openPartOf(led), wallMs: clock.earliestWallMs() };
     return firstRetained(
       { ...partition, segments: [...first, ...partition.segments.slice(1)] },
       view,
@@ -163,7 +146,7 @@ export class Folding {
 
   /** Returns each partition's newest range that must be unfolded. Rehydration is limited by {@link RETURNING_MAX}. */
   async findNeeded(): Promise<Due[]> {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#context;
     const found = await this.#find((partition) => {
       if (!partition.segments.some(isFolded)) return undefined;
       const isNeeded = neededUnfolded(partition);
@@ -187,15 +170,15 @@ export class Folding {
   /** Replaces the range in metadata with its segments. */
   async unfold({ partition, segment }: Due): Promise<void> {
     const range = segment as FoldedRange;
-    if (estimatedSnapshotBytes(this.#parts.metadata.state) >= METADATA_WARNING_BYTES) {
-      throw new ReportedError(
+    if (estimatedSnapshotBytes(this.#context.metadata.state) >= METADATA_WARNING_BYTES) {
+      throw new Error(
         "cannot load more offloaded segments from their manifests: the cluster metadata is near its size limit",
       );
     }
-    const segments = (await readRange(this.#parts, { partition, range }))
+    const segments = (await readRange(this.#context, { partition, range }))
       .all() as UnfoldedSegment[];
     if (!this.#isCurrent(partition) || !partition.segments.includes(range)) return;
-    await this.#parts.metadata.propose({
+    await this.#context.metadata.propose({
       kind: "unfoldSegments",
       ...namesOf(partition, range),
       segments,
@@ -203,7 +186,7 @@ export class Folding {
   }
 
   async #find(entryOf: (partition: PartitionInfo) => SegmentInfo | undefined): Promise<Due[]> {
-    const { clock, metadata, segments } = this.#parts, found: Due[] = [];
+    const { clock, metadata, segments } = this.#context, found: Due[] = [];
     await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
       if (partition.segments.length === 1 || segments.led(partition.name) === undefined) return;
       const segment = entryOf(partition);
@@ -213,7 +196,7 @@ export class Folding {
   }
 
   #isCurrent(partition: PartitionInfo): boolean {
-    return this.#parts.metadata.state.partitions.get(partition.name) === partition;
+    return this.#context.metadata.state.partitions.get(partition.name) === partition;
   }
 }
 

@@ -6,6 +6,7 @@ import {
 } from "../../../storage/mod.ts";
 import { forgedSegment } from "../../../tests/helpers/world/forged_objects.ts";
 import {
+  ByteReader,
   bytesMaxOf,
   ByteWriter,
   checkObjectName,
@@ -18,7 +19,6 @@ import {
   BLOCK_BYTES,
   chunkObjectName,
   DataObjectWriter,
-  decodeSegmentHeader,
   encodeRestorePoint,
   type ObjectSource,
   parseRestorePointName,
@@ -88,7 +88,7 @@ Deno.test("object names round-trip through their parsers", () => {
 Deno.test("a segment object is independent of the read sizes, and returns its records", async () => {
   const { object, records } = segmentObject(24);
   assert.deepEqual(segmentObject(3).object, object);
-  assert.equal(decodeSegmentHeader(object).baseOffset, 900);
+  assert.equal(JSON.parse(new ByteReader(object.subarray(6)).string()).baseOffset, 900);
   const { blocks, digest } = await readSegmentIndex(sourceOf(object), UNCHECKED);
   const checksum = crc32c(records, 0, records.length, 0);
   assert.deepEqual(digest, { length: 24, entries: 16, checksum });

@@ -211,17 +211,16 @@ export class BucketGuard {
     this.#acceptance = { done: Promise.resolve(), endMs: -Infinity };
   }
 
-  /** Resets the state if the backup has moved to another folder. Returns whether it has. */
-  #followFolder(): boolean {
+  /** Resets the state if the backup has moved to another folder. */
+  #followFolder(): void {
     const folder = backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
-    if (folder === this.#folder) return false;
+    if (folder === this.#folder) return;
     this.#folder = folder;
     this.#wasAccepted = false;
     this.#others.clear();
     this.#isProbeDue = true;
     this.recheck();
     this.#scheduleCheck(0);
-    return true;
   }
 
   /** Called when a node has joined, left or restarted. */

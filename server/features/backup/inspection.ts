@@ -15,11 +15,13 @@
 import { listObjects, MalformedError, type ObjectInfo } from "../../../world/mod.ts";
 import { BoundedMap, forEachConcurrently } from "../../common/mod.ts";
 import { isFolded, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import { segmentWith } from "../../replication/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { reportConflict } from "./claims.ts";
 import {
   type Block,
   type Chunk,
+  chunkIdOf,
   readBlocks,
   readSegmentIndex,
   readTailIndex,
@@ -37,11 +39,11 @@ import {
   segmentIdOf,
   segmentObjectName,
 } from "./names.ts";
-import { isUnusable } from "./object_check.ts";
+import { isUnusable, unlessUnusable } from "./object_check.ts";
 import { SCAN_LIMIT } from "./scan_store.ts";
 import { listEntries, listUnfolded } from "./segment_listing.ts";
 import type { Surveyed } from "./survey.ts";
-import { gapsIn, infoOf } from "./sweep.ts";
+import { TailCoverage } from "./tail_coverage.ts";
 import { Upload } from "./uploads.ts";
 
 /** Maximum number of bytes read for the sample. */
@@ -94,8 +96,7 @@ export class Inspector {
   readonly #replaced: Set<string> = new Set();
   /** The tail objects included in `#covered`, with their {@link versionOf}, or `null` if not listed yet. */
   readonly #indexed: Map<string, string | null> = new Map();
-  /** Position ranges that tail objects cover, by {@link keyOf}. The ranges are sorted and merged. */
-  readonly #covered: Map<string, [from: number, to: number][]> = new Map();
+  #covered = new TailCoverage();
 
   constructor(context: FolderContext, signal: AbortSignal) {
     this.#context = context;
@@ -168,7 +169,8 @@ export class Inspector {
     for (const folder of folders) {
       await listUnfolded({ store, folder }, metadata.state.partitions.values(), (object) => {
         this.#signal.throwIfAborted();
-        const id = parseSegmentObjectName(object.name), segment = id && infoOf(metadata.state, id);
+        const id = parseSegmentObjectName(object.name),
+          segment = id && segmentWith(metadata.state, id);
         if (!segment || (segment.stored ?? own) !== folder || !mayHold(object, segment)) return;
         listed.add(segment);
         sample.offer(object.name);
@@ -265,7 +267,7 @@ export class Inspector {
     const id = parseSegmentObjectName(name);
     if (id === null) return await readTailIndex(this.#context, name);
     const { state } = this.#context.metadata;
-    const segment = infoOf(state, id) ?? await new FoldedLogs(this.#context, state).find(id);
+    const segment = segmentWith(state, id) ?? await new FoldedLogs(this.#context, state).find(id);
     const { sha256 = null, stored = null } = segment ?? {};
     const object = { name, sha256: stored === null ? null : sha256 };
     return (await readSegmentIndex(this.#context, object)).blocks;
@@ -278,7 +280,7 @@ export class Inspector {
     );
     if (isStale) {
       this.#indexed.clear();
-      this.#covered.clear();
+      this.#covered = new TailCoverage();
     }
     await this.#addTails(tails);
   }
@@ -291,7 +293,8 @@ export class Inspector {
       const chunks = await unlessUnusable(readTailIndex(this.#context, name));
       if (chunks === null) return void this.unlisted.delete(name);
       await this.#validateChunkName(name, chunks);
-      for (const chunk of chunks) this.#cover(chunk);
+      const { state } = this.#context.metadata;
+      for (const chunk of chunks) if (!state.isGone(chunk)) this.#covered.add(chunkIdOf(chunk));
       this.#indexed.set(name, version);
     }, SCAN_LIMIT);
   }
@@ -304,22 +307,10 @@ export class Inspector {
     const parsed = parseTailName(name);
     if (parsed?.kind !== "pieces") return;
     const { from, partition, segment } = parsed.chunk, [first] = chunks;
-    const fits = first?.position === from && chunks.every((p) => keyOf(p) === keyOf(parsed.chunk));
-    if (fits) return;
+    const isOwn = (chunk: Chunk) => chunk.partition === partition && chunk.segment === segment;
+    if (first?.position === from && chunks.every(isOwn)) return;
     const evidence = `${name} does not contain the records of segment ${segment} of ${partition}`;
     throw await reportConflict(this.#context, evidence);
-  }
-
-  #cover(chunk: Chunk): void {
-    if (this.#context.metadata.state.isGone(chunk)) return;
-    let from = chunk.position, to = from + chunk.count;
-    const apart = (this.#covered.get(keyOf(chunk)) ?? []).filter(([start, end]) => {
-      if (end < chunk.position || start > chunk.position + chunk.count) return true;
-      [from, to] = [Math.min(from, start), Math.max(to, end)];
-      return false;
-    });
-    apart.push([from, to]);
-    this.#covered.set(keyOf(chunk), apart.sort((a, b) => a[0] - b[0]));
   }
 
   async #findStored(listed: WeakSet<SegmentInfo>, findings: Findings): Promise<void> {
@@ -361,8 +352,9 @@ export class Inspector {
         if (segment.replicas.length === 0 || this.lost.has(segment)) continue;
         const isLast = segment.number === second.segment;
         const to = Math.min(isLast ? second.position : Infinity, segment.length ?? Infinity);
-        const covered = segment.generation > 0 ? [] : this.#covered.get(keyOf(id)) ?? [];
-        const ranges = gapsIn(covered, { from: 0, to });
+        // Tail objects contain only generation 0.
+        const covered = segment.generation > 0 ? new TailCoverage() : this.#covered;
+        const ranges = covered.gapsIn({ ...id, from: 0, to });
         if (ranges.length === 0) continue;
         if (segment.count !== null && await this.#hasObject(info, segment)) continue;
         if (segment.generation > 0) gaps.push(new Upload(info, segment, null));
@@ -405,11 +397,6 @@ class Sample {
   }
 }
 
-/** The key is unique, because a partition name never reuses a segment number. */
-function keyOf({ partition, segment }: { partition: string; segment: number }): string {
-  return `${segment} ${partition}`;
-}
-
 /** Returns a fingerprint that changes when the object is replaced. */
 function versionOf({ lengthBytes, modifiedMs }: ObjectInfo): string {
   return `${lengthBytes} ${modifiedMs}`;
@@ -421,12 +408,4 @@ function lengthOf(blocks: readonly Block[]): number {
 
 function mayHold(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
   return object !== null && !object.isArchived && object.lengthBytes > (bytes ?? 0);
-}
-
-/** Resolves to `null` if the object is missing, archived or corrupt. */
-function unlessUnusable<T>(read: Promise<T>): Promise<T | null> {
-  return read.catch((error) => {
-    if (isUnusable(error)) return null;
-    throw error;
-  });
 }

@@ -63,6 +63,14 @@ export function isUnusable(error: unknown): boolean {
     isObjectStoreError(error, "archived") || isObjectStoreError(error, "invalid");
 }
 
+/** Resolves to `null` if the object is missing, archived or corrupt. */
+export function unlessUnusable<T>(read: Promise<T>): Promise<T | null> {
+  return read.catch((error) => {
+    if (isUnusable(error)) return null;
+    throw error;
+  });
+}
+
 /** @throws {ObjectStoreError} unless the object exists in a storage class that is immediately readable. */
 export async function requireReadable({ store }: CheckSource, name: string): Promise<ObjectHead> {
   const head = await store.head(name);

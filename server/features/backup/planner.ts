@@ -14,7 +14,6 @@ import {
   AssertionError,
   Backoff,
   LogLimiter,
-  MalformedError,
   ObjectStoreError,
   sleep,
 } from "../../../world/mod.ts";
@@ -23,6 +22,7 @@ import { isFolded, type SegmentInfo } from "../../metadata/mod.ts";
 import type { FolderContext, LogEnd, PlannerStatus } from "./backup_calls.ts";
 import { Claims, reportConflict } from "./claims.ts";
 import { MetadataLog, type Snapshot } from "./metadata_log.ts";
+import { unlessUnusable } from "./object_check.ts";
 import {
   checksumIn,
   encodeRestorePoint,
@@ -139,7 +139,7 @@ export class Planner {
       sweepsAtOnce: parts.sweepsAtOnce,
       nowMs,
       coveredOf: (partition, segment) => this.#coveredOf(partition, segment),
-      isCorrupt: (name) => this.#verifier.isCorrupt(name),
+      isCorrupt: (name) => this.#verifier.inspector.isCorrupt(name),
       renew,
     });
     this.#job = jobs.register({
@@ -281,16 +281,15 @@ export class Planner {
       listed ??= (await listRestorePoints(store, folder, day)).at(-1);
     }
     const restorePoint = listed &&
-      await readRestorePoint(this.#context, listed.name).catch((error) => {
-        const isGone = error.kind === "missing" || error.kind === "archived";
-        if (!isGone && !(error instanceof MalformedError)) throw error;
-      });
+      await unlessUnusable(readRestorePoint(this.#context, listed.name));
     await this.#confirm();
     const isClaimed = await this.#claims.requireFolderOwnership();
     if (!restorePoint) return void (this.#newest = null);
     // A claim precedes every restore point. Without one, the restore point's origin cannot be established.
     if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
-    this.#verifier.onTails(restorePoint.tails.map((name) => `${folder}/${name}`));
+    for (const name of restorePoint.tails) {
+      this.#verifier.inspector.unlisted.add(`${folder}/${name}`);
+    }
     const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - restorePoint.startMs);
     let isAhead = restorePoint.indexAfter > this.#parts.applied();
     await clock.turns.forEach(restorePoint.partitions, ({ bytes, name, second }) => {
@@ -455,7 +454,7 @@ export class Planner {
     snapshot.usedMs = surveyResult.startMs;
     // Keep the tail objects that a repair has added meanwhile.
     const named = new Set(tails.map((name) => `${folder}/${name}`));
-    this.#verifier.onTails([...named]);
+    for (const name of named) this.#verifier.inspector.unlisted.add(name);
     const later = this.#uploads.tails.splice(0).filter((name) => !named.has(name));
     this.#uploads.tails.push(...later);
     if (wasDue && snapshot.budgetBytes > 0) this.#isRestorePointDue = false;
@@ -563,7 +562,7 @@ export class Planner {
         // The segment was deleted before its upload. Omit it. Otherwise a topic with a retention of a few seconds would
         // fail almost every cycle.
         [firstSegment, failed] = [segment.number + 1, undefined];
-      } else if (this.#uploads.isLost(upload)) this.#verifier.onLost(segment);
+      } else if (this.#uploads.isLost(upload)) this.#verifier.inspector.lost.add(segment);
       else failed ??= upload;
     }
     let { first, isUnresponsive, second } = partition;

@@ -12,7 +12,7 @@
  * @module
  */
 
-import { isObjectStoreError, type ObjectStore, sleep } from "../../../world/mod.ts";
+import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../../world/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 
 /** Listing rate limit. Ten million objects take 33 minutes. */
@@ -29,27 +29,35 @@ const BACKOFF_CYCLES = 1 / 4;
 /** Maximum number of requests in flight. */
 export const SCAN_LIMIT = { concurrency: 8 };
 
-type ScanContext = Pick<FolderContext, "clock" | "everyMs" | "store">;
+type ScanContext = Pick<FolderContext, "everyMs" | "store"> & { clock: Clock };
 
-/** The rate limit and the retry budget of one job. */
+/** The rate limit, the retry budget and the cost of one job. */
 export class ScanStore {
   /** The wrapped store, which replaces the context's store. */
   readonly store: ObjectStore;
+  /** Reads and downloaded bytes of the current scan, excluding retries. */
+  cost = { requests: 0, bytes: 0 };
   readonly #context: ScanContext;
   readonly #signal: AbortSignal;
+  readonly #onRead: (() => void) | undefined;
   /** The retry budget, in successful reads. */
   #credit = 0;
   /** Earliest time at which the rate limit allows the next page. */
   #nextPageMs = -Infinity;
 
-  constructor(context: ScanContext, signal: AbortSignal) {
+  constructor(context: ScanContext, signal: AbortSignal, onRead?: () => void) {
     this.#context = context;
     this.#signal = signal;
+    this.#onRead = onRead;
     const { clock, store } = context;
     this.store = {
       ...store,
       head: (name) => this.#read(() => store.head(name)),
-      get: (name, range) => this.#read(() => store.get(name, range)),
+      get: async (name, range) => {
+        const result = await this.#read(() => store.get(name, range));
+        this.cost.bytes += result.bytes.length;
+        return result;
+      },
       list: async (prefix, options) => {
         // Wait before the request. A page held during the delay would be promoted to the old generation.
         const delayMs = this.#nextPageMs - clock.nowMs();
@@ -62,13 +70,16 @@ export class ScanStore {
     };
   }
 
-  /** Resets the retry budget at the start of a scan. */
+  /** Resets the retry budget and the cost at the start of a scan. */
   begin(): void {
     this.#credit = 0;
+    this.cost = { requests: 0, bytes: 0 };
   }
 
   async #read<T>(request: () => Promise<T>): Promise<T> {
     const { clock, everyMs } = this.#context;
+    this.cost.requests++;
+    this.#onRead?.();
     for (;;) {
       try {
         const result = await request();

@@ -20,7 +20,7 @@ import {
   type ObjectInfo,
   ObjectStoreError,
 } from "../../../world/mod.ts";
-import { type BackgroundJob, forEachConcurrently } from "../../common/mod.ts";
+import { type BackgroundJob, forEachConcurrently, SerialTasks } from "../../common/mod.ts";
 import {
   isBackedUp,
   isManifestObsolete,
@@ -28,13 +28,14 @@ import {
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
-  segmentOf,
 } from "../../metadata/mod.ts";
+import { segmentWith } from "../../replication/mod.ts";
 import type { FolderContext, LogEnd } from "./backup_calls.ts";
 import type { Claims } from "./claims.ts";
-import { type Chunk, readSegmentIndex, readTailIndex } from "./data_object.ts";
+import { type Chunk, chunkIdOf, readSegmentIndex, readTailIndex } from "./data_object.ts";
 import { Deletions } from "./deletions.ts";
 import { FoldedLogs } from "./folded_logs.ts";
+import { unlessUnusable } from "./object_check.ts";
 import {
   type ListedRestorePoint,
   listRestorePoints,
@@ -46,13 +47,13 @@ import {
   parseManifestName,
   parseSegmentObjectName,
   parseTailName,
-  type SegmentId,
   segmentObjectName,
   snapshotObjectName,
   sweepObjectName,
   timeInName,
 } from "./names.ts";
 import { SCAN_LIMIT, ScanStore } from "./scan_store.ts";
+import { TailCoverage } from "./tail_coverage.ts";
 import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
@@ -82,9 +83,6 @@ export interface SweepParts {
   /** Requests a new restore point, so that the old ones of an idle cluster can also expire. */
   readonly renew: () => void;
 }
-
-/** Position ranges of each partition's open segment that are covered by `days` objects or large chunks. */
-type Larger = Map<string, { segment: number; ranges: [from: number, to: number][] }>;
 
 /** Schedules and runs the sweeps of one planner. */
 export class Sweeper {
@@ -199,12 +197,12 @@ export class Sweeper {
     const { clock, metadata, sweepEveryMs } = this.#context;
     const larger = await this.#listLarger(), uploads: Upload[] = [];
     await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
-      const open = openSegmentOf(partition), known = larger.get(partition.name);
+      const open = openSegmentOf(partition);
       if (!isBackedUp(partition.topic)) return;
       const end = this.#parts.coveredOf(partition.name, open);
       if (this.#sealsSoon(partition, { bytes: end.bytes, timeMs })) return;
-      const ranges = known?.segment === open.number ? known.ranges : [];
-      for (const [from, to] of gapsIn(ranges, { from: 0, to: end.position })) {
+      const range = { partition: partition.name, segment: open.number, from: 0, to: end.position };
+      for (const [from, to] of larger.gapsIn(range)) {
         const bytes = end.bytes * (to - from) / end.position;
         uploads.push(new Upload(partition, open, { from, to, bytes }));
       }
@@ -230,27 +228,17 @@ export class Sweeper {
     return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
 
-  async #listLarger(): Promise<Larger> {
-    const larger: Larger = new Map();
-    const add = ({ from, partition, segment, to }: ChunkId) => {
-      if (!this.#isOpen({ partition, segment })) return;
-      if (larger.get(partition)?.segment !== segment) {
-        larger.set(partition, { segment, ranges: [] });
-      }
-      const { ranges } = larger.get(partition)!, last = ranges.at(-1);
-      if (last?.[1] === from) last[1] = to;
-      else ranges.push([from, to]);
-    };
+  /** Returns the ranges of open segments that `days` objects or large chunks cover. */
+  async #listLarger(): Promise<TailCoverage> {
+    const larger = new TailCoverage();
+    const add = (chunk: ChunkId) => this.#isOpen(chunk) && larger.add(chunk);
     for (const kind of ["days", "pieces"]) {
       await this.#forEach(`tail/${kind}/`, async ({ isArchived, name }) => {
         const parsed = isArchived || this.#parts.isCorrupt(name) ? null : parseTailName(name);
         if (parsed?.kind === "pieces") add(parsed.chunk);
-        else if (parsed !== null) {
-          for (const chunk of await this.#chunksOf(name) ?? []) add(chunk);
-        }
+        else if (parsed !== null) (await this.#chunksOf(name))?.map(chunkIdOf).forEach(add);
       });
     }
-    for (const { ranges } of larger.values()) ranges.sort((a, b) => a[0] - b[0]);
     return larger;
   }
 
@@ -279,7 +267,7 @@ export class Sweeper {
     await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
     // ⛔ M5. Order by Raft index, not by time, because two planners may overlap. Skip unreadable restore points.
     for (const { name } of offered.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
-      const state = await orNull(
+      const state = await unlessUnusable(
         readRestorePoint(this.#context, name).then((restorePoint) =>
           readStateBefore(this.#context, { folder, restorePoint })
         ),
@@ -310,10 +298,7 @@ export class Sweeper {
   async #deleteTails(oldest: FoldedLogs | null): Promise<void> {
     // ⛔ Use a fresh listing, because a restore finds only listed objects.
     const larger = await this.#listLarger();
-    const isInLarger = (chunk: ChunkId) => {
-      const known = larger.get(chunk.partition);
-      return known?.segment === chunk.segment && gapsIn(known.ranges, chunk).length === 0;
-    };
+    const isInLarger = (chunk: Chunk) => larger.gapsIn(chunkIdOf(chunk)).length === 0;
     await this.#forEach("tail/", async ({ name }) => {
       const parsed = parseTailName(name);
       if (parsed === null || (parsed.kind === "pieces" && this.#isOpen(parsed.chunk))) return;
@@ -326,8 +311,10 @@ export class Sweeper {
         }
         if (this.#isOpen(chunk)) return;
         // ⛔ After a recovery with data loss, older restore points may contain more of a segment than its object.
-        const sealedLength = oldest && infoOf(oldest.state, { ...chunk, generation: 0 })?.length;
-        if (await this.#lengthOf(chunk) < Math.min(chunk.to, sealedLength ?? Infinity)) return;
+        const sealedLength = oldest &&
+          segmentWith(oldest.state, { ...chunk, generation: 0 })?.length;
+        const neededLength = Math.min(chunk.position + chunk.count, sealedLength ?? Infinity);
+        if (await this.#lengthOf(chunk) < neededLength) return;
       }
       await this.#deletions.add(name);
     });
@@ -338,7 +325,7 @@ export class Sweeper {
     let isDone = true;
     const unreadable: Error[] = [];
     // Reduce one object at a time, because the store buffers the entire copy in memory.
-    let reducing: Promise<unknown> = Promise.resolve();
+    const reductions = new SerialTasks();
     // Continue past an unreadable object, so that the others are still erased. Fail at the end, so `check` reports it.
     const onError = (error: unknown) => {
       if (error instanceof MalformedError || isObjectStoreError(error, "archived")) {
@@ -357,11 +344,10 @@ export class Sweeper {
           new MalformedError(`cannot erase chunks from ${name}: a segment manifest is unreadable`),
         );
       }
-      const reduction = reducing.then(async () => {
+      const reduction = reductions.run(async () => {
         await this.#throwIfCancelled();
         return await reduceTail(this.#context, { name, kept }).catch(onError);
       });
-      reducing = reduction;
       if (!await reduction) isDone = false;
     };
     for (const kind of ["days", "minutes"]) await this.#forEach(`tail/${kind}/`, reduce);
@@ -375,20 +361,14 @@ export class Sweeper {
   #lengthOf(chunk: Chunk): Promise<number> {
     const name = segmentObjectName(this.#context.folder, { ...chunk, generation: 0 });
     if (this.#lengths.size >= LENGTHS_MAX) this.#lengths.clear();
-    const length = this.#lengths.get(name) ??
-      orNull(readSegmentIndex(this.#context, { name, sha256: null })).then((index) =>
-        index?.digest.length ?? -1
-      );
-    this.#lengths.set(name, length);
-    return length;
+    return this.#lengths.getOrInsertComputed(name, async () => {
+      const index = await unlessUnusable(readSegmentIndex(this.#context, { name, sha256: null }));
+      return index?.digest.length ?? -1;
+    });
   }
 
-  async #chunksOf(name: string): Promise<(Chunk & ChunkId)[] | null> {
-    const chunks = await orNull(readTailIndex(this.#context, name));
-    return chunks &&
-      chunks.map((chunk) =>
-        Object.assign(chunk, { from: chunk.position, to: chunk.position + chunk.count })
-      );
+  #chunksOf(name: string): Promise<Chunk[] | null> {
+    return unlessUnusable(readTailIndex(this.#context, name));
   }
 
   #isOpen({ partition, segment }: { partition: string; segment: number }): boolean {
@@ -419,35 +399,4 @@ export class Sweeper {
     // A backup cycle may detect a conflict during the sweep.
     await this.#parts.claims.requireNoConflict();
   }
-}
-
-/** Returns the parts of `wanted` that no range covers. `ranges` must be sorted by start. */
-export function gapsIn(
-  ranges: readonly (readonly [number, number])[],
-  wanted: { from: number; to: number },
-): [from: number, to: number][] {
-  const gaps: [number, number][] = [];
-  let { from } = wanted;
-  for (const [start, end] of ranges) {
-    if (start >= wanted.to) break;
-    if (start > from) gaps.push([from, start]);
-    from = Math.max(from, end);
-  }
-  return from < wanted.to ? [...gaps, [from, wanted.to]] : gaps;
-}
-
-/** Returns the segment's metadata if its generation matches `id`. */
-export function infoOf(state: MetadataState, id: SegmentId): SegmentInfo | undefined {
-  const partition = state.partitions.get(id.partition);
-  const segment = partition && segmentOf(partition, id.segment);
-  return segment?.generation === id.generation ? segment : undefined;
-}
-
-/** Resolves to `null` if the object is missing, archived or corrupt. */
-function orNull<T>(read: Promise<T>): Promise<T | null> {
-  return read.catch((error) => {
-    const isGone = isObjectStoreError(error, "missing") || isObjectStoreError(error, "archived");
-    if (isGone || error instanceof MalformedError) return null;
-    throw error;
-  });
 }

@@ -8,13 +8,8 @@
  * @module
  */
 
-import { isObjectStoreError, type Logger, type ObjectStore } from "../../../world/mod.ts";
-import {
-  type BackgroundJob,
-  type BackgroundJobs,
-  forEachConcurrently,
-  segmentSubject,
-} from "../../common/mod.ts";
+import { isObjectStoreError } from "../../../world/mod.ts";
+import { type BackgroundJob, forEachConcurrently, segmentSubject } from "../../common/mod.ts";
 import {
   backupFolderOf,
   type FoldedRange,
@@ -22,26 +17,22 @@ import {
   isOffloaded,
   isPinned,
   localRetentionOf,
-  type Metadata,
   type PartitionInfo,
 } from "../../metadata/mod.ts";
 import {
   type Digest,
-  earliestWallMs,
   firstRetainedLocally,
   isSameDigest,
   openPartOf,
-  type SegmentClock,
-  type Segments,
-  type SegmentTarget,
   targetOf,
 } from "../../replication/mod.ts";
+import type { BackupContext } from "./backup_calls.ts";
 import { validateObjectLength } from "./bucket_reads.ts";
 import { ReplacedObjectError } from "./data_object.ts";
-import { type Due, Folding, type FoldingParts, ReportedError } from "./folding.ts";
+import { type Due, Folding } from "./folding.ts";
 import { manifestObjectOf, readRange } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
-import { checkedIndexOf, type CheckSource, isUnusable, requireReadable } from "./object_check.ts";
+import { checkedIndexOf, isUnusable, requireReadable, unlessUnusable } from "./object_check.ts";
 
 /** Maximum number of segments that a job processes concurrently. */
 const RUNNING_MAX = 4;
@@ -53,25 +44,6 @@ const CHECK_AGE_MS_MAX = 30_000;
 /** The command that marks a segment as not uploaded, so that the backup replaces its missing or unreadable object. */
 const MISSING = { kind: "storeSegments", folder: null } as const;
 
-/** Dependencies of {@link Tiers}. */
-export interface TiersParts extends CheckSource, FoldingParts {
-  store: Pick<ObjectStore, "copy" | "get" | "head" | "put">;
-  clusterId: string;
-  metadata: Pick<Metadata, "propose" | "refresh" | "state">;
-  segments: Pick<Segments, "led">;
-  /** Returns the digest of a node's replica. */
-  digest: (node: number, target: SegmentTarget) => Promise<Digest>;
-  isLive: (node: number) => boolean;
-  isRaftLeader: () => boolean;
-  /** Returns `null` if all nodes are confirmed to share this node's bucket, otherwise the reason. */
-  sharingProblem: () => string | null;
-  jobs: BackgroundJobs;
-  clock: SegmentClock;
-  logger: Logger;
-  /** See `NodeConfig.monitorCheckMs`. */
-  everyMs: number;
-}
-
 /** A periodic job that finds due segments and processes them. */
 interface Pass {
   readonly job: BackgroundJob;
@@ -81,7 +53,7 @@ interface Pass {
 
 /** Owns and runs the tiered storage jobs. Exists only on nodes with a bucket. */
 export class Tiers {
-  readonly #parts: TiersParts;
+  readonly #context: BackupContext;
   readonly #passes: readonly Pass[];
   /** The folder known to contain all objects. Only a restore or a move invalidates that, and both change the folder. */
   #completeFolder: string | null = null;
@@ -92,9 +64,9 @@ export class Tiers {
   readonly #copiedBefore: Map<string, number> = new Map();
   #isStopped = false;
 
-  constructor(parts: TiersParts) {
-    this.#parts = parts;
-    const folding = new Folding(parts);
+  constructor(context: BackupContext) {
+    this.#context = context;
+    const folding = new Folding(context);
     this.#passes = [{
       name: "offload",
       impact: "segments are not offloaded, and remain on local disks",
@@ -128,14 +100,16 @@ export class Tiers {
     }].map(({ find, impact, name, severity = "note" as const, work }) => {
       const advice = "It is retried automatically. See docs/operating/tiered-storage.md";
       // Report after two consecutive failures. A single failure is normal when nodes restart.
-      const graceMs = parts.everyMs / 2;
-      const job = parts.jobs.register({ name, impact, advice, severity, graceMs });
+      const graceMs = context.config.monitorCheckMs / 2;
+      const job = context.jobs.register({ name, impact, advice, severity, graceMs });
       return { job, find, work };
     });
   }
 
   start(): void {
-    for (const pass of this.#passes) pass.job.every(this.#parts.everyMs, () => this.#pass(pass));
+    for (const pass of this.#passes) {
+      pass.job.every(this.#context.config.monitorCheckMs, () => this.#pass(pass));
+    }
   }
 
   stop(): void {
@@ -144,7 +118,10 @@ export class Tiers {
   }
 
   async #pass({ find, job, work }: Pass): Promise<void> {
-    const backoff = { stepMs: this.#parts.everyMs, doublingsMax: BACKOFF_FAILURES_MAX };
+    const backoff = {
+      stepMs: this.#context.config.monitorCheckMs,
+      doublingsMax: BACKOFF_FAILURES_MAX,
+    };
     const found = new Map((await find()).map((due) => [subjectOf(due), due]));
     job.retain((subject) => found.has(subject));
     // If the bucket is unavailable, stop the pass and do not penalize individual segments.
@@ -161,7 +138,7 @@ export class Tiers {
 
   /** Returns the uploaded segments that exceed local retention, in the partitions that this node leads. */
   async #findExpired(): Promise<Due[]> {
-    const { clock, metadata, segments } = this.#parts;
+    const { clock, metadata, segments } = this.#context;
     const topics = metadata.state.topics.values().filter((topic) =>
       localRetentionOf(topic) !== null
     );
@@ -169,7 +146,7 @@ export class Tiers {
     await clock.turns.forEach(topics.flatMap(({ partitions }) => partitions), (partition) => {
       const led = segments.led(partition.name);
       if (led === undefined) return;
-      const view = { ...openPartOf(led), wallMs: earliestWallMs(clock) };
+      const view = { ...openPartOf(led), wallMs: clock.earliestWallMs() };
       const first = firstRetainedLocally(partition, view);
       for (const segment of partition.segments) {
         if (segment.number >= first) break;
@@ -187,23 +164,25 @@ export class Tiers {
    * 3. In June, local retention expires, and the last replicas would be deleted.
    */
   async #offload(due: Due): Promise<void> {
-    const { clock, logger, metadata } = this.#parts, folder = this.#folder;
+    const { clock, logger, metadata } = this.#context, folder = this.#folder;
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
     if (isOffloaded(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
     this.#requireOwnSharedFolder();
     const name = segmentObjectName(folder, segmentIdOf(partition, segment));
     const { sha256 } = segment;
-    const { digest } = await checkedIndexOf(this.#parts, { name, sha256 }).catch(async (error) => {
-      if (needsUpload(error)) await this.#propose(MISSING, due);
-      throw error;
-    });
+    const { digest } = await checkedIndexOf(this.#context, { name, sha256 }).catch(
+      async (error) => {
+        if (needsUpload(error)) await this.#propose(MISSING, due);
+        throw error;
+      },
+    );
     await this.#verifyAgainstReplicas(due, digest);
     // Check again, because the replica reads may have been slow.
     const lastCheckMs = clock.nowMs();
-    await requireReadable(this.#parts, name);
+    await requireReadable(this.#context, name);
     if (clock.nowMs() - lastCheckMs > CHECK_AGE_MS_MAX) {
-      throw new ReportedError(
+      throw new Error(
         `the bucket responded too slowly to verify the object (over ${CHECK_AGE_MS_MAX} ms)`,
       );
     }
@@ -213,13 +192,13 @@ export class Tiers {
 
   /** Throws unless all nodes share the bucket and own its folder. Call it before an object becomes the only copy. */
   #requireOwnSharedFolder(): void {
-    const { metadata, sharingProblem } = this.#parts;
+    const { metadata, sharingProblem } = this.#context;
     // ⛔ Rule 12. During a conflict, the other cluster may delete objects until its next cycle finds the folder closed.
     if (metadata.state.backup.conflict !== null) {
-      throw new ReportedError("the backup has stopped because another cluster uses its folder");
+      throw new Error("the backup has stopped because another cluster uses its folder");
     }
     const problem = sharingProblem();
-    if (problem !== null) throw new ReportedError(problem);
+    if (problem !== null) throw new Error(problem);
   }
 
   /**
@@ -227,29 +206,29 @@ export class Tiers {
    * uploaded from it and would then always match.
    */
   async #verifyAgainstReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
-    const { digest: digestAt, isLive } = this.#parts;
+    const { isLive, link } = this.#context;
     const live = segment.replicas.filter(isLive), needed = Math.max(1, Math.min(2, live.length));
     let equal = 0;
     for (const node of live) {
-      const theirs = await digestAt(node, targetOf(partition.name, segment)).catch(() => null);
+      const theirs = await link.digest(node, targetOf(partition.name, segment)).catch(() => null);
       if (theirs?.length !== segment.length) continue;
       if (!isSameDigest(theirs, digest)) {
-        throw new ReportedError(`an object in the bucket differs from the replica of node ${node}`);
+        throw new Error(`an object in the bucket differs from the replica of node ${node}`);
       }
       if (++equal === needed) return;
     }
     if (!isOffloaded(segment)) {
-      throw new ReportedError("too few replicas are available to verify the object in the bucket");
+      throw new Error("too few replicas are available to verify the object in the bucket");
     }
   }
 
   get #folder(): string {
-    return backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
+    return backupFolderOf(this.#context.metadata.state, this.#context.clusterId);
   }
 
   /** Returns the segments whose objects are in a previous folder, after a restore or a move of the backup. */
   async #findInOtherFolders(): Promise<Due[]> {
-    const { clock, isRaftLeader, metadata } = this.#parts;
+    const { clock, isRaftLeader, metadata } = this.#context;
     if (this.#completeFolder === this.#folder || !isRaftLeader()) return [];
     // A new Raft leader may not have applied the whole log yet.
     const isFresh = await metadata.refresh().then(() => true, () => false);
@@ -276,7 +255,7 @@ export class Tiers {
 
   /** Copies an object to the current folder. ⛔ The copy is verified, because the old folder may then be deleted. */
   async #copy(due: Due, job: BackgroundJob): Promise<void> {
-    const { isRaftLeader, metadata } = this.#parts, own = this.#folder;
+    const { isRaftLeader, metadata } = this.#context, own = this.#folder;
     const { partition, segment } = due, { stored: folder } = segment;
     if (!isRaftLeader() || folder === null || folder === own) return;
     if (isFolded(segment)) return await this.#copyRange({ partition, range: segment, own }, job);
@@ -295,16 +274,17 @@ export class Tiers {
     { own, ...folded }: { partition: PartitionInfo; range: FoldedRange; own: string },
     job: BackgroundJob,
   ): Promise<void> {
-    const { isRaftLeader, metadata } = this.#parts, { partition, range } = folded;
+    const { isRaftLeader, metadata } = this.#context, { partition, range } = folded;
     const isGone = (number: number) =>
       metadata.state.isGone({ partition: partition.name, segment: number });
     if (isGone(range.manifest.lastNumber)) return;
     const { name } = manifestObjectOf(folded, own), failures: unknown[] = [];
     const isFirstTry = !this.#copiedBefore.has(name);
     if (isFirstTry) this.#copiedBefore.set(name, 0);
-    await this.#copyObject(manifestObjectOf(folded).name, name);
+    // The source may be missing if an earlier attempt has already copied it.
+    await unlessUnusable(this.#context.store.copy(manifestObjectOf(folded).name, name));
     if (isFirstTry) return;
-    for (const segment of (await readRange(this.#parts, folded, own)).all()) {
+    for (const segment of (await readRange(this.#context, folded, own)).all()) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
       // Continue after a lost object, so that the other objects are still copied before the old folder is deleted.
@@ -325,15 +305,9 @@ export class Tiers {
   async #copySegment({ partition, segment }: Due, own: string): Promise<void> {
     const id = segmentIdOf(partition, segment), name = segmentObjectName(own, id);
     const { sha256, stored } = segment;
-    await this.#copyObject(segmentObjectName(stored!, id), name);
-    validateObjectLength((await checkedIndexOf(this.#parts, { name, sha256 })).digest, segment);
-  }
-
-  async #copyObject(from: string, to: string): Promise<void> {
-    await this.#parts.store.copy(from, to).catch((error) => {
-      // An earlier attempt may already have copied the object.
-      if (!isUnusable(error)) throw error;
-    });
+    // The source may be missing if an earlier attempt has already copied it.
+    await unlessUnusable(this.#context.store.copy(segmentObjectName(stored!, id), name));
+    validateObjectLength((await checkedIndexOf(this.#context, { name, sha256 })).digest, segment);
   }
 
   #propose(
@@ -341,7 +315,7 @@ export class Tiers {
     { partition, segment: { generation, number, sha256 } }: Due,
   ): Promise<void> {
     const segments = [{ partition: partition.name, segment: number, generation, sha256 }];
-    return this.#parts.metadata.propose({ ...command, segments });
+    return this.#context.metadata.propose({ ...command, segments });
   }
 }
 

@@ -12,7 +12,6 @@
  */
 
 import type { BackgroundJob } from "../../common/mod.ts";
-import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 import { historyOf } from "./claims.ts";
 import { type Findings, Inspector, type VerificationTarget } from "./inspection.ts";
@@ -45,13 +44,11 @@ export interface VerifierParts {
 export class Verifier {
   /** Local start time of the last verification that found no corruption, or `null` if there was none. */
   verifiedMs: number | null = null;
+  readonly inspector: Inspector;
   readonly #context: FolderContext;
   readonly #parts: VerifierParts;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
-  readonly #inspector: Inspector;
-  /** Cost of the running verification. */
-  #cost = { requests: 0, bytes: 0 };
   #point: VerificationTarget | null = null;
   /** Minimum Raft index of a verifiable restore point. Earlier ones predate the last corruption or repair. */
   #indexMin = 0;
@@ -61,8 +58,8 @@ export class Verifier {
   constructor(context: FolderContext, parts: VerifierParts) {
     this.#context = context;
     this.#parts = parts;
-    this.#scan = new ScanStore(context, parts.signal);
-    this.#inspector = new Inspector({ ...context, store: this.#meteredStore() }, parts.signal);
+    this.#scan = new ScanStore(context, parts.signal, () => this.#job.progressed());
+    this.inspector = new Inspector({ ...context, store: this.#scan.store }, parts.signal);
     this.#job = context.jobs.register({
       name: "backup-verification",
       impact: "the backup is not verified, and may not be restorable",
@@ -75,21 +72,6 @@ export class Verifier {
   /** Called when the planner has written a restore point. */
   onRestorePoint(point: VerificationTarget): void {
     this.#point = point;
-  }
-
-  /** Called with the tail objects that a restore point references. */
-  onTails(names: readonly string[]): void {
-    for (const name of names) this.#inspector.unlisted.add(name);
-  }
-
-  /** Called when no node can read the segment, so that restore points omit it. */
-  onLost(segment: SegmentInfo): void {
-    this.#inspector.lost.add(segment);
-  }
-
-  /** Whether the last read of the object found a checksum mismatch. */
-  isCorrupt(name: string): boolean {
-    return this.#inspector.isCorrupt(name);
   }
 
   /** Runs the per-cycle check, which costs two requests. It detects a bucket that was emptied or rolled back. */
@@ -112,10 +94,9 @@ export class Verifier {
     if (point === null || point.indexBefore < this.#indexMin) return;
     if (this.#job.isRunning || clock.nowMs() < this.#dueMs) return;
     this.#dueMs = Infinity;
-    this.#cost = { requests: 0, bytes: 0 };
     this.#scan.begin();
     const isDone = await this.#job.run(() => this.#verify(point));
-    const { bytes, requests } = this.#cost;
+    const { bytes, requests } = this.#scan.cost;
     const isPrompt = isDone && this.#repairs > 0 && this.#repairs <= PROMPT_REPAIRS_MAX;
     const cycles = isPrompt ? 0 : Math.max(
       isDone ? INTERVAL_CYCLES_MIN : 1,
@@ -128,8 +109,8 @@ export class Verifier {
 
   async #verify(point: VerificationTarget): Promise<void> {
     const { clock, folder, logger } = this.#context, beganMs = clock.nowMs();
-    let findings = await this.#inspector.inspect(point);
-    if (corruptionText(findings, folder) !== null) findings = await this.#inspector.inspect(point);
+    let findings = await this.inspector.inspect(point);
+    if (corruptionText(findings, folder) !== null) findings = await this.inspector.inspect(point);
     const damage = corruptionText(findings, folder),
       missing = findings.missing.slice(0, MISSING_MAX);
     const before = historyOf(this.#context);
@@ -187,32 +168,13 @@ export class Verifier {
     }
     if (gaps.length === 0) return;
     await uploads.run(gaps, { kind: "minutes", timeMs: await nowMs(), spreadMs: everyMs / 2 });
-    for (const gap of gaps) if (!gap.isDone && uploads.isLost(gap)) this.onLost(gap.segment);
+    const lost = gaps.filter((gap) => !gap.isDone && uploads.isLost(gap));
+    for (const { segment } of lost) this.inspector.lost.add(segment);
   }
 
   #requestRestorePoint(): void {
     this.#indexMin = this.#context.machine.index;
     this.#parts.renew();
-  }
-
-  /** Wraps the store to count the cost of inspections, and to report progress to the job. */
-  #meteredStore(): FolderContext["store"] {
-    const { store } = this.#scan;
-    const counted = async <T>(request: Promise<T>): Promise<T> => {
-      this.#cost.requests++;
-      this.#job.progressed();
-      return await request;
-    };
-    return {
-      ...store,
-      head: (name) => counted(store.head(name)),
-      list: (prefix, options) => counted(store.list(prefix, options)),
-      get: async (name, range) => {
-        const result = await counted(store.get(name, range));
-        this.#cost.bytes += result.bytes.length;
-        return result;
-      },
-    };
   }
 }
 

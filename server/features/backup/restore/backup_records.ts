@@ -21,8 +21,8 @@ import {
   readTailIndex,
 } from "../data_object.ts";
 import { type Folded, manifestObjectOf, readRange } from "../manifest.ts";
-import { parseTailName, type SegmentId, segmentObjectName } from "../names.ts";
-import { forEachConcurrently } from "../../../common/mod.ts";
+import { parseTailName, type SegmentId, segmentIdOf, segmentObjectName } from "../names.ts";
+import { forEachConcurrently, segmentSubject } from "../../../common/mod.ts";
 import type { RangeSegments } from "../../../replication/mod.ts";
 import type { Backup } from "./backup.ts";
 import { type Span, TailChunks } from "./tail_chunks.ts";
@@ -61,6 +61,9 @@ export type TakeRecords<W> = (wanted: W, records: PlacedRecords) => void | Promi
 /** Whether a restore may need a segment's records from position `from` onward. */
 export type IsNeeded = (chunk: { partition: string; segment: number }, from: number) => boolean;
 
+/** Listed objects, by name. */
+export type Listing = Map<string, { isArchived: boolean }>;
+
 /** A block to read, and the range that needs it. */
 interface Part<W> {
   readonly wanted: W;
@@ -77,13 +80,13 @@ export class BackupRecords {
   readonly #isNeeded: IsNeeded;
   /** The tail objects, in write order. */
   readonly #objects: string[] = [];
-  /** The tail chunks of each segment, by {@link keyOf}. */
+  /** The tail chunks of each segment, by {@link segmentSubject}. */
   readonly #chunks: Map<string, TailChunks> = new Map();
   /** Objects in an archive storage class. They fail a read only if no other object has their records. */
   readonly #archived: Map<string, unknown> = new Map();
   /** ⛔ U3. Objects that were tampered with. Tail objects are no fallback, because they have no digest. */
   readonly #tampered: Set<string> = new Set();
-  /** Ranges whose manifests are lost, by {@link keyOf}. The object of their first segment cannot be verified. */
+  /** Ranges whose manifests are lost, by {@link segmentSubject}. The object of their first segment cannot be verified. */
   readonly #lostRanges: Set<string> = new Set();
   /** Number of tail listings so far, and the number of unusable objects when the last one started. */
   #listed = { times: 0, lost: 0 };
@@ -147,26 +150,23 @@ export class BackupRecords {
     }
     for (const name of names) if (this.#archived.has(name)) throw this.#archived.get(name);
     this.lostObjects.add(names[0]!);
-    this.#lostRanges.add(keyOf({ partition: folded.partition.name, segment: folded.range.number }));
+    this.#lostRanges.add(segmentSubject(segmentIdOf(folded.partition, folded.range)));
     return null;
   }
 
   /** Whether this is the first segment of a range for which {@link readRange} has returned `null`. */
   isLostRange(id: SegmentId): boolean {
-    return this.#lostRanges.has(keyOf(id));
+    return this.#lostRanges.has(segmentSubject(id));
   }
 
   /** Returns the ranges that the backup does not fully contain, judging by `listed` and the tail indexes. */
-  async findMissing<W extends Wanted>(
-    all: readonly W[],
-    listed: ReadonlySet<string>,
-  ): Promise<W[]> {
+  async findMissing<W extends Wanted>(all: readonly W[], listed: Listing): Promise<W[]> {
     const missing: W[] = [];
+    const isReadable = (name: string) =>
+      listed.get(name)?.isArchived === false && !this.lostObjects.has(name);
     if (this.#listed.times === 0) await this.#listTails();
     await forEachConcurrently(all, async (wanted) => {
-      if (this.#objectsOf(wanted).some((name) => listed.has(name) && !this.lostObjects.has(name))) {
-        return;
-      }
+      if (this.#objectsOf(wanted).some(isReadable)) return;
       const chunks = this.#chunksOf(wanted.id), last = chunks.cover(wanted, this.#isUsable).at(-1);
       if ((last === undefined ? 0 : chunks.toOf(last)) >= wanted.end) return;
       if ((await this.#partsInObject(wanted)).length > 0) return;
@@ -245,7 +245,7 @@ export class BackupRecords {
 
   #chunksOf(id: SegmentId): TailChunks {
     const hasNone = id.generation > 0 || this.isLostRange(id);
-    return (hasNone ? undefined : this.#chunks.get(keyOf(id))) ?? new TailChunks();
+    return (hasNone ? undefined : this.#chunks.get(segmentSubject(id))) ?? new TailChunks();
   }
 
   readonly #isUsable = (rank: number): boolean =>
@@ -262,8 +262,7 @@ export class BackupRecords {
     const added = [...names].filter((name) => !known.has(name));
     const add = (id: Pick<SegmentId, "partition" | "segment">, span: Span) => {
       if (!this.#isNeeded(id, span.from)) return;
-      if (!this.#chunks.has(keyOf(id))) this.#chunks.set(keyOf(id), new TailChunks());
-      this.#chunks.get(keyOf(id))!.add(span);
+      this.#chunks.getOrInsertComputed(segmentSubject(id), () => new TailChunks()).add(span);
     };
     await forEachConcurrently(added, async (object) => {
       const rank = this.#objects.push(object) - 1, name = parseTailName(object);
@@ -322,11 +321,6 @@ export class BackupRecords {
     }
     return null;
   }
-}
-
-/** The key is unique, because a partition name never reuses a segment number. */
-function keyOf({ partition, segment }: Pick<SegmentId, "partition" | "segment">): string {
-  return `${partition} ${segment}`;
 }
 
 function partsOf<W extends Wanted>(wanted: W, object: string, blocks: readonly Block[]): Part<W>[] {

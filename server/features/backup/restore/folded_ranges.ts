@@ -18,7 +18,7 @@ import {
   withAborts,
 } from "../../../metadata/mod.ts";
 import { RestoreError } from "./backup.ts";
-import { REQUEST_LIMIT } from "./backup_records.ts";
+import { type Listing, REQUEST_LIMIT } from "./backup_records.ts";
 import {
   expectedOf,
   type PlannedPartition,
@@ -126,25 +126,30 @@ async function wantedIn(
   return segments.map((segment) => segmentToRestore(planned, segment));
 }
 
+/** Lists the objects of the plan's unfolded segments, in each folder that may contain them. */
+export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): Promise<Listing> {
+  const { clusterId, store } = backup, infos = partitions.map(({ info }) => info);
+  const unfolded = infos.flatMap(({ segments }) => segments.filter((each) => !isFolded(each)));
+  const listed: Listing = new Map();
+  const add = ({ isArchived, name }: ObjectInfo) => listed.set(name, { isArchived });
+  for (const folder of new Set([clusterId, ...unfolded.flatMap(({ stored }) => stored ?? [])])) {
+    await listUnfolded({ store, folder }, infos, add);
+  }
+  return listed;
+}
+
 /** Returns the offset ranges that are incomplete in the backup, judging by listings, manifests and tail indexes. */
 export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
-  const { backup: { clusterId, store }, partitions, records } = plan;
+  const { backup: { clusterId, store }, records } = plan;
   const all = expectedOf(plan), plain = all.filter(({ segment }) => !isFolded(segment));
-  const collectInto = (listed: Set<string>) => ({ isArchived, name }: ObjectInfo) => {
-    if (!isArchived) listed.add(name);
-  };
-  const listed = new Set<string>(), infos = partitions.map(({ info }) => info);
-  for (const folder of new Set([clusterId, ...plain.flatMap(({ stored }) => stored ?? [])])) {
-    await listUnfolded({ store, folder }, infos, collectInto(listed));
-  }
-  const holes = holesOf(await records.findMissing(plain, listed));
+  const holes = holesOf(await records.findMissing(plain, await listUnfoldedObjects(plan)));
   const ranges = all.filter(({ segment }) => isFolded(segment));
   await forEachConcurrently(ranges, async ({ planned, segment }) => {
-    const range = segment as FoldedRange, listed = new Set<string>();
+    const range = segment as FoldedRange, listed: Listing = new Map();
     const wanted = await wantedIn(plan, { planned, range });
     const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
     for (const folder of new Set([range.stored!, clusterId])) {
-      (await listEntries({ store, folder }, span)).forEach(collectInto(listed));
+      for (const entry of await listEntries({ store, folder }, span)) listed.set(...entry);
     }
     const missing = await records.findMissing(wanted, listed);
     holes.push(...holesOf(missing, { joins: true }));

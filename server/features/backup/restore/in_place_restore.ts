@@ -10,14 +10,15 @@ import { bucketReadsOf } from "../bucket_reads.ts";
 import { readSegmentIndex } from "../data_object.ts";
 import { readRange } from "../manifest.ts";
 import { segmentIdOf, segmentObjectName } from "../names.ts";
-import { isUnusable } from "../object_check.ts";
-import { listEntries, listUnfolded } from "../segment_listing.ts";
+import { isUnusable, unlessUnusable } from "../object_check.ts";
+import { listEntries } from "../segment_listing.ts";
 import { forEachConcurrently } from "../../../common/mod.ts";
 import { isFolded, isInternal, segmentCountOf, type SegmentInfo } from "../../../metadata/mod.ts";
 import type { StoredLogs } from "../../../replication/mod.ts";
 import { REQUEST_LIMIT } from "./backup_records.ts";
 import {
   downloadedRangesOf,
+  listUnfoldedObjects,
   type PlannedRange,
   RANGE_CONCURRENCY,
   unfold,
@@ -37,20 +38,9 @@ const WAIT_MS_MAX = 3_600_000;
  * @throws {ObjectStoreError}
  */
 export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
-  const { backup: { clusterId, store }, partitions } = plan;
+  const { backup: { clusterId }, partitions } = plan;
   const inBucket = await rangesLeftInBucket(plan);
-  const folders = new Set([clusterId]), listed = new Map<string, { isArchived: boolean }>();
-  for (const { info } of partitions) {
-    for (const { stored } of info.segments) folders.add(stored ?? clusterId);
-  }
-  for (const folder of folders) {
-    const infos = partitions.map(({ info }) => info);
-    await listUnfolded(
-      { store, folder },
-      infos,
-      ({ isArchived, name }) => listed.set(name, { isArchived }),
-    );
-  }
+  const listed = await listUnfoldedObjects(plan);
   const candidates: { segment: SegmentInfo; folder: string; name: string }[] = [];
   for (const { first, info } of partitions) {
     // ⛔ Exclude the last segment. It is truncated at the restore point, and its object is longer.
@@ -58,17 +48,12 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
       if (segment.number >= first.segment) break;
       if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
       // Prefer the backup's own folder. An earlier cluster's folder may be deleted once its objects are copied.
-      const objectIn = (folder: string) =>
-        listed.get(segmentObjectName(folder, segmentIdOf(info, segment)));
+      const nameIn = (folder: string) => segmentObjectName(folder, segmentIdOf(info, segment));
+      const objectIn = (folder: string) => listed.get(nameIn(folder));
       const found = [clusterId, segment.stored ?? clusterId].filter(objectIn);
       // Accept an archived object. Retrieval can take a day, but only its consumers have to wait.
       const folder = found.find((folder) => !objectIn(folder)!.isArchived) ?? found[0];
-      if (folder === undefined) continue;
-      candidates.push({
-        segment,
-        folder,
-        name: segmentObjectName(folder, segmentIdOf(info, segment)),
-      });
+      if (folder !== undefined) candidates.push({ segment, folder, name: nameIn(folder) });
     }
   }
   let bytes = inBucket.keys().reduce((left, range) => left - range.bytes!, plan.bytes);
@@ -124,12 +109,8 @@ async function completeFolderOf(
 
 /** Reads the digest of an object uploaded after the restore point's metadata. Returns `null` if it is unusable. */
 async function digestOf({ backup }: RestorePlan, name: string): Promise<string | null> {
-  try {
-    return (await readSegmentIndex(backup, { name, sha256: null })).sha256;
-  } catch (error) {
-    if (isUnusable(error)) return null;
-    throw error;
-  }
+  const index = await unlessUnusable(readSegmentIndex(backup, { name, sha256: null }));
+  return index?.sha256 ?? null;
 }
 
 /** Opens the segments that stay in the bucket. They may contain producer and queue state. */
