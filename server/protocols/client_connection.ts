@@ -193,7 +193,7 @@ export class ClientConnection implements Connection {
 
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number {
-    const user = this.#quota?.user() ?? null;
+    const { user } = this;
     if (user === null) return 0;
     // Kafka's throttle time is an int32.
     return Math.min(Math.ceil(this.#quota!.quotas.waitMs(user, responseBytes)), INT32_MAX);
@@ -274,7 +274,7 @@ export class ClientConnection implements Connection {
 
   #send(bytes: Uint8Array): Promise<void> {
     this.#countUnowned();
-    const user = this.#quota?.user() ?? null;
+    const { user } = this;
     if (user !== null) this.#quota!.quotas.sent(user, bytes.length);
     this.#hasResponded = true;
     this.#writeSinceMs = this.#nowMs();

@@ -94,10 +94,6 @@ interface ServedSession {
   /** Completed reads and writes at the last sweep. */
   progress: number;
   connection: ClientConnection;
-  /** Whether the client is being throttled. */
-  isDelayed: () => boolean;
-  /** See {@link Access.user}. */
-  user: () => string | null;
   ended: Promise<void>;
 }
 
@@ -109,8 +105,8 @@ export class ClientListener {
   readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
   readonly #unauthenticated = new PendingConnections(UNAUTHENTICATED_MAX);
-  #timers: Timer[] = [];
-  #check: Timer | null = null;
+  #sweepTimer: Timer | null = null;
+  #checkTimer: Timer | null = null;
   #isClosed = false;
   readonly #logLimiter = new LogLimiter({
     intervalMs: REPEATED_LINE_MS,
@@ -147,7 +143,7 @@ export class ClientListener {
         else this.#serve(connection, listener === this.#parts.ownerListener ? 0 : number);
       });
     }
-    this.#every(SWEEP_MS, () => this.#sweep());
+    this.#armSweep();
   }
 
   get metrics(): Metrics {
@@ -184,7 +180,7 @@ export class ClientListener {
   async dismiss(limitMs: number): Promise<void> {
     this.#stopAccepting();
     const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
-    this.#visit((session) => session.finishWhenIdle(), kafkaSessions);
+    this.#forEachSession((session) => session.finishWhenIdle(), kafkaSessions);
     await withLimit(
       this.#parts.clock,
       limitMs,
@@ -208,17 +204,17 @@ export class ClientListener {
     this.#stopAccepting();
     const { clock } = this.#parts;
     const ended = Promise.all([...this.#sessions.values()].map(({ ended }) => ended));
-    this.#visit((session) => session.disconnectsByItself || session.finish());
+    this.#forEachSession((session) => session.disconnectsByItself || session.finish());
     await withLimit(clock, DISCONNECT_GRACE_MS, ended);
-    this.#visit((session) => session.finish());
+    this.#forEachSession((session) => session.finish());
     await withLimit(clock, limitMs - DISCONNECT_GRACE_MS, ended);
   }
 
   /** Stops accepting connections and closes all open ones. */
   close(): void {
     this.#stopAccepting();
-    for (const timer of this.#timers) timer.cancel();
-    this.#check?.cancel();
+    this.#sweepTimer?.cancel();
+    this.#checkTimer?.cancel();
     for (const { connection } of this.#sessions.values()) connection.close();
   }
 
@@ -256,9 +252,6 @@ export class ClientListener {
       budgets: this.#budgets,
       access,
       openAccess: open,
-      delayMs: (responseBytes: number) => connection.delayMs(responseBytes),
-      awaitQuota: () => connection.awaitQuota(),
-      letPass: () => connection.letPass(),
     };
     const session = new DetectedSession(client, { ...this.#parts, onBroken });
     if (this.#sessions.size >= this.#connectionsMax) {
@@ -276,14 +269,7 @@ export class ClientListener {
     });
     // HTTP authenticates each request, so its connections can stay open.
     const isLoggedOut = () => stopTimer === null && access.mustLogIn && session.protocol !== "http";
-    this.#sessions.set(session, {
-      progress: 0,
-      connection,
-      isDelayed: () => connection.isDelayed,
-      user,
-      ended,
-      isLoggedOut,
-    });
+    this.#sessions.set(session, { progress: 0, connection, ended, isLoggedOut });
     this.#armCheck();
   }
 
@@ -298,7 +284,8 @@ export class ClientListener {
     // The fair share doesn't apply to the cluster password and the owner token, whose principals start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
-    const count = [...this.#sessions.values()].filter((session) => session.user() === user).length;
+    const count =
+      [...this.#sessions.values()].filter((each) => each.connection.user === user).length;
     const countMax = quota === Infinity ? count + capacityIn({ ...all, used: count }) : quota;
     if (count <= countMax) return;
     // Log it, because Kafka clients don't receive the reason and simply reconnect.
@@ -340,7 +327,7 @@ export class ClientListener {
    * Calls `visit` for each session. ⛔ An error closes only that session's connection. This runs in timers, where an
    * uncaught error would terminate the process.
    */
-  #visit(
+  #forEachSession(
     visit: (session: DetectedSession, served: ServedSession) => void,
     sessions: Iterable<[DetectedSession, ServedSession]> = this.#sessions,
   ): void {
@@ -366,10 +353,10 @@ export class ClientListener {
 
   /** Schedules the periodic check, which runs only while there are sessions. */
   #armCheck(): void {
-    if (this.#check !== null || this.#isClosed || this.#sessions.size === 0) return;
-    this.#check = this.#parts.clock.after(CHECK_MS, () => {
-      this.#check = null;
-      this.#visit((session, { isLoggedOut }) => {
+    if (this.#checkTimer !== null || this.#isClosed || this.#sessions.size === 0) return;
+    this.#checkTimer = this.#parts.clock.after(CHECK_MS, () => {
+      this.#checkTimer = null;
+      this.#forEachSession((session, { isLoggedOut }) => {
         if (isLoggedOut()) session.end("password required: log in again");
       });
       this.#limitBuffers();
@@ -377,29 +364,25 @@ export class ClientListener {
     });
   }
 
-  #every(intervalMs: number, task: () => void): void {
-    const index = this.#timers.length;
-    const arm = () => {
-      this.#timers[index] = this.#parts.clock.after(intervalMs, () => {
-        task();
-        arm();
-      });
-    };
-    arm();
+  #armSweep(): void {
+    this.#sweepTimer = this.#parts.clock.after(SWEEP_MS, () => {
+      this.#closeStalled();
+      this.#armSweep();
+    });
   }
 
   /** Closes sessions that have stalled since the last sweep. Idle sessions have no timeout. */
-  #sweep(): void {
-    this.#visit((session, seen) => {
-      const { isWriting, writes } = seen.connection;
+  #closeStalled(): void {
+    this.#forEachSession((session, served) => {
+      const { isDelayed, isWriting, writes } = served.connection;
       const progress = session.progress + writes;
-      const isStuck = (isWriting || session.isMidRequest) && progress === seen.progress;
-      if (isStuck && !seen.isDelayed()) {
+      const isStuck = (isWriting || session.isMidRequest) && progress === served.progress;
+      if (isStuck && !isDelayed) {
         session.end(
           `no progress for ${SWEEP_MS} ms: incomplete frame or unread responses`,
         );
       }
-      seen.progress = progress;
+      served.progress = progress;
     });
   }
 
@@ -419,13 +402,14 @@ export class ClientListener {
     let excessBytes = this.#unreservedBytes() - this.#parts.memory.bytesOf("connections");
     if (excessBytes <= 0) return;
     const byUser = new Map<string | null, number>();
-    for (const [{ bufferedBytes }, { user }] of this.#sessions) {
-      byUser.set(user(), (byUser.get(user()) ?? 0) + bufferedBytes);
+    for (const [{ bufferedBytes }, { connection: { user } }] of this.#sessions) {
+      byUser.set(user, (byUser.get(user) ?? 0) + bufferedBytes);
     }
+    const userBytes = ({ connection }: ServedSession) => byUser.get(connection.user)!;
     const largest = [...this.#sessions].sort(([a, ofA], [b, ofB]) =>
-      byUser.get(ofB.user())! - byUser.get(ofA.user())! || b.bufferedBytes - a.bufferedBytes
+      userBytes(ofB) - userBytes(ofA) || b.bufferedBytes - a.bufferedBytes
     );
-    this.#visit((session) => {
+    this.#forEachSession((session) => {
       if (excessBytes <= 0) return;
       excessBytes -= session.bufferedBytes;
       session.end("too many bytes of incomplete frames are buffered on this node: retry later");

@@ -40,8 +40,6 @@ function detected({ isNotServing = false } = {}) {
     return session;
   };
   const client = {
-    delayMs: () => 0,
-    letPass: () => {},
     connection: new ClientConnection(connection),
     ...sessionOptions(clock, { broker: { isNotServing } }),
   };

@@ -10,7 +10,7 @@ import type { Scheduler } from "../../world/mod.ts";
 import type { MemoryPool, Reservation } from "../common/mod.ts";
 import { ADMISSION_TIMEOUT_MS } from "./admission.ts";
 import { type ClientConnection, WRITE_CHUNK_BYTES } from "./client_connection.ts";
-import type { AcceptedClient, SessionBudgets } from "./session.ts";
+import type { AcceptedClient } from "./session.ts";
 
 /** Minimum size of a request that needs a reservation, in bytes. */
 export const RESERVED_REQUEST_BYTES_MIN: number = 128 * 1024;
@@ -23,19 +23,14 @@ const READ_MS = 0.5;
 export class LargeRequest {
   readonly #pool: MemoryPool;
   readonly #turns: Scheduler;
-  readonly #awaitQuota: () => Promise<void>;
   readonly #connection: ClientConnection;
   #reservation: Reservation | null = null;
   /** Number of complete chunks received. */
   #chunks = 0;
 
-  constructor(
-    budgets: Pick<SessionBudgets, "turns" | "largeRequests">,
-    { awaitQuota, connection }: Pick<AcceptedClient, "awaitQuota" | "connection">,
-  ) {
+  constructor({ budgets, connection }: Pick<AcceptedClient, "budgets" | "connection">) {
     this.#pool = budgets.largeRequests;
     this.#turns = budgets.turns;
-    this.#awaitQuota = awaitQuota;
     this.#connection = connection;
   }
 
@@ -62,7 +57,7 @@ export class LargeRequest {
 
   async #reserve(bytes: number): Promise<void> {
     // ⛔ Throttle before reserving. The quota may delay the next read for minutes, and the reservation would block others.
-    if (bytes >= LARGE_REQUEST_BYTES_MIN) await this.#awaitQuota();
+    if (bytes >= LARGE_REQUEST_BYTES_MIN) await this.#connection.awaitQuota();
     this.#reservation = await this.#connection.reserve(this.#pool, bytes, ADMISSION_TIMEOUT_MS);
     this.#connection.expectChunk(true);
     await this.#turns.admit("receive", READ_MS);

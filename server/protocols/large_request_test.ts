@@ -6,15 +6,17 @@ import { RealClock } from "../../world/real/mod.ts";
 import { LargeRequest } from "./mod.ts";
 
 const POOL_BYTES = 1e8;
-const UNLIMITED = { awaitQuota: () => Promise.resolve(), connection: idleConnection() };
 // With a real clock, a slow host would exhaust the scheduler's time slice, and `begin()` would yield.
-const budgetsWith = (largeRequests: MemoryPool) => testBudgets(new SimClock(), { largeRequests });
+const clientWith = (largeRequests: MemoryPool, connection = idleConnection()) => ({
+  budgets: testBudgets(new SimClock(), { largeRequests }),
+  connection,
+});
 
 Deno.test("LargeRequest waits until other large requests are handled, but doesn't block small ones", async () => {
   const pool = new MemoryPool(POOL_BYTES, new RealClock());
   const [first, second] = [
-    new LargeRequest(budgetsWith(pool), UNLIMITED),
-    new LargeRequest(budgetsWith(pool), UNLIMITED),
+    new LargeRequest(clientWith(pool)),
+    new LargeRequest(clientWith(pool)),
   ];
   await first.begin(2 * POOL_BYTES, 0);
   assert.equal(first.begin(2 * POOL_BYTES, 0), undefined, "its memory is already reserved");
@@ -34,12 +36,10 @@ Deno.test("LargeRequest waits until other large requests are handled, but doesn'
 Deno.test("LargeRequest reserves no memory while its user is over quota", async () => {
   const pool = new MemoryPool(POOL_BYTES, new RealClock());
   const quota = Promise.withResolvers<void>();
-  const limited = new LargeRequest(budgetsWith(pool), {
-    ...UNLIMITED,
-    awaitQuota: () => quota.promise,
-  });
+  const throttled = Object.assign(idleConnection(), { awaitQuota: () => quota.promise });
+  const limited = new LargeRequest(clientWith(pool, throttled));
   const begun = limited.begin(POOL_BYTES, 0);
-  const other = new LargeRequest(budgetsWith(pool), UNLIMITED);
+  const other = new LargeRequest(clientWith(pool));
   await other.begin(POOL_BYTES, 0);
   quota.resolve();
   other.arrived()!();
@@ -49,7 +49,7 @@ Deno.test("LargeRequest reserves no memory while its user is over quota", async 
 
 Deno.test("LargeRequest limits the number of reads per event loop turn", async () => {
   const clock = new SimClock();
-  const request = new LargeRequest(testBudgets(clock), UNLIMITED);
+  const request = new LargeRequest({ budgets: testBudgets(clock), connection: idleConnection() });
   await request.begin(2e6, 0);
   const reads = Array.from({ length: 10 }, () => request.begin(2e6, 0));
   assert.equal(reads.filter((read) => read === undefined).length, 3);

@@ -88,12 +88,6 @@ export interface AcceptedClient {
    * original client's address, as reported by a proxy.
    */
   openAccess: (forwardedFor?: string | null) => Access;
-  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
-  delayMs: (responseBytes: number) => number;
-  /** Resolves when the user is within its quota. Reads are throttled even if a session never calls this. */
-  awaitQuota: () => Promise<void>;
-  /** See `ClientConnection.letPass()`. */
-  letPass: () => void;
 }
 
 /** Creates the session for a client, which the caller then runs. Each protocol provides one such factory. */

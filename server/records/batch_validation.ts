@@ -8,7 +8,7 @@
  * @module
  */
 
-import { DECOMPRESSED_BYTES_MAX } from "./decompressed_size.ts";
+import { DECOMPRESSED_BYTES_MAX, decompressedBytesMaxOf } from "./decompressed_size.ts";
 import {
   BATCH_HEADER_BYTES,
   type Codec,
@@ -17,7 +17,6 @@ import {
   recordCountOf,
 } from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
-import { decompressedBytesMaxOf } from "./decompressed_size.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 
 /** Fixed cost of a check, expressed in bytes, for an uncompressed and for a compressed batch. */

@@ -33,16 +33,13 @@ const HAS_DICTIONARY = 0x01;
 const CHECKSUM_BYTES = 4;
 const LENGTH_BYTES = 4;
 const IS_PLAIN = 0x80000000;
-const BLOCK_BYTES_MAX: readonly (number | undefined)[] = [
-  undefined,
-  undefined,
-  undefined,
-  undefined,
-  64 * 1024,
-  256 * 1024,
-  1024 * 1024,
-  4 * 1024 * 1024,
-];
+/** Maximum block sizes, by their code in the frame header. */
+const BLOCK_BYTES_MAX: Readonly<Record<number, number>> = {
+  4: 64 * 1024,
+  5: 256 * 1024,
+  6: 1024 * 1024,
+  7: 4 * 1024 * 1024,
+};
 /** Maximum number of blocks. Clients fill their blocks, and millions of tiny ones would use excessive memory. */
 const BLOCKS_MAX = 2 ** 16;
 /** Maximum compression ratio of LZ4. */

@@ -198,8 +198,7 @@ export class MessageReader {
 /** Returns an upper bound for the cost of opening a batch, in bytes. */
 function workBytesMaxOf(batch: Uint8Array): number {
   try {
-    const codec = codecOf(batch), records = batch.subarray(BATCH_HEADER_BYTES);
-    const bytes = codec === "none" ? records.length : decompressedBytesMaxOf(codec, records);
+    const bytes = decompressedBytesMaxOf(codecOf(batch), batch.subarray(BATCH_HEADER_BYTES));
     return bytes + ELEMENT_BYTES * recordCountOf(batch);
   } catch {
     return Infinity; // The batch is corrupt, which is reported when it is opened.

@@ -158,7 +158,7 @@ export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
     lastOffsetDelta: getInt32(bytes, at + 23),
     baseTimestampMs: getInt64(bytes, at + BASE_TIMESTAMP_AT),
     maxTimestampMs: getInt64(bytes, at + MAX_TIMESTAMP_AT),
-    producerId: producerIdAt(bytes, at + PRODUCER_ID_AT),
+    producerId: producerIdOf(bytes, at),
     producerEpoch: getInt16(bytes, at + 51),
     baseSequence: getInt32(bytes, at + 53),
     recordCount: getInt32(bytes, at + RECORD_COUNT_AT),
@@ -178,11 +178,6 @@ export function isTransactionalBatch(bytes: Uint8Array, at: number): boolean {
 /** Whether the batch at `at` is a control batch, that is, a transaction marker. Reads one byte. */
 export function isControlBatch(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + CODEC_AT]! & CONTROL_BIT) !== 0;
-}
-
-/** Returns the producer id of the batch at `at`. */
-export function producerIdOf(bytes: Uint8Array, at: number): bigint {
-  return producerIdAt(bytes, at + PRODUCER_ID_AT);
 }
 
 /** Returns the codec of a validated batch. */
@@ -220,9 +215,9 @@ export function firstTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, BASE_TIMESTAMP_AT);
 }
 
-/** Reads the producer id. It avoids allocating a BigInt for -1, which costs more than decoding all other fields. */
-function producerIdAt(bytes: Uint8Array, at: number): bigint {
-  const high = getInt32(bytes, at), low = getInt32(bytes, at + 4);
+/** Returns the producer id of the batch at `at`. It allocates no BigInt for -1, which costs more than all other fields. */
+export function producerIdOf(bytes: Uint8Array, at: number): bigint {
+  const high = getInt32(bytes, at + PRODUCER_ID_AT), low = getInt32(bytes, at + PRODUCER_ID_AT + 4);
   if (high === -1 && low === -1) return NO_PRODUCER.producerId;
   return BigInt.asIntN(64, BigInt(high) << 32n | BigInt(wrapU32(low)));
 }

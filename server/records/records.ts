@@ -88,14 +88,16 @@ export class BatchReader {
   attributesAt = 0;
   offsetAt = 0;
   fieldsAt = 0;
+  /** End of the current record in `bytes`. */
+  recordEnd = 0;
+  hasKey = false;
+  /** Whether the message has a value. False for a tombstone. */
+  hasValue = false;
+  /** Number of headers of the current message. */
+  headerCount = 0;
   #left: number;
   #at = 0;
-  /** End of the current record in `bytes`. */
-  #recordEnd = 0;
-  #hasKey = false;
-  #hasValue = false;
   #headersAt = 0;
-  #headers = 0;
   #allHeaders = 0;
 
   /** @throws {RecordBatchError} */
@@ -116,28 +118,19 @@ export class BatchReader {
     return recordCount > lastOffsetDelta ? recordCount - this.#left - 1 : this.offsetDelta;
   }
 
-  get hasKey(): boolean {
-    return this.#hasKey;
-  }
-
-  /** Whether the message has a value. False for a tombstone. */
-  get hasValue(): boolean {
-    return this.#hasValue;
-  }
-
   /** See `MessageReader.sizeBytes`. */
   get sizeBytes(): number {
     const fieldsBytes = this.keyEnd - this.keyStart + this.end - this.start +
-      this.#recordEnd - this.#headersAt - 1;
-    return MESSAGE_OVERHEAD_BYTES + fieldsBytes + ELEMENT_BYTES * this.#headers;
+      this.recordEnd - this.#headersAt - 1;
+    return MESSAGE_OVERHEAD_BYTES + fieldsBytes + ELEMENT_BYTES * this.headerCount;
   }
 
   /** Advances to the next message. Returns false at the end. @throws {RecordBatchError} */
   next(): boolean {
-    this.#at = this.#recordEnd;
-    this.#recordEnd = this.bytes.length;
+    this.#at = this.recordEnd;
+    this.recordEnd = this.bytes.length;
     if (this.#left <= 0) {
-      if (this.#at === this.#recordEnd) return false;
+      if (this.#at === this.recordEnd) return false;
       throw corrupt(`Unexpected data after the last record, at byte ${this.#at}.`);
     }
     this.#left--;
@@ -146,7 +139,7 @@ export class BatchReader {
     if (length < 0 || recordEnd > this.bytes.length) {
       throw corrupt(`Invalid record length ${length} before byte ${this.#at}.`);
     }
-    this.#recordEnd = recordEnd;
+    this.recordEnd = recordEnd;
     this.attributesAt = this.#at;
     this.#skip(1);
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
@@ -164,21 +157,11 @@ export class BatchReader {
     return true;
   }
 
-  /** End of the current record in `bytes`. */
-  get recordEnd(): number {
-    return this.#recordEnd;
-  }
-
-  /** Number of headers of the current message. */
-  get headerCount(): number {
-    return this.#headers;
-  }
-
   /** Returns the current message. Its byte fields are views. */
   message(offset: number): Message {
     const { timestampMs } = this;
-    const key = this.#hasKey ? this.bytes.subarray(this.keyStart, this.keyEnd) : null;
-    const value = this.#hasValue ? this.bytes.subarray(this.start, this.end) : null;
+    const key = this.hasKey ? this.bytes.subarray(this.keyStart, this.keyEnd) : null;
+    const value = this.hasValue ? this.bytes.subarray(this.start, this.end) : null;
     this.#at = this.#headersAt;
     return { offset, timestampMs, key, value, headers: this.#readHeaders([]) };
   }
@@ -187,8 +170,8 @@ export class BatchReader {
   fields(): (Uint8Array | null)[] {
     const { bytes } = this;
     const fields = [
-      this.#hasKey ? bytes.subarray(this.keyStart, this.keyEnd) : null,
-      this.#hasValue ? bytes.subarray(this.start, this.end) : null,
+      this.hasKey ? bytes.subarray(this.keyStart, this.keyEnd) : null,
+      this.hasValue ? bytes.subarray(this.start, this.end) : null,
     ];
     this.#at = this.#headersAt;
     for (let left = this.#varint(); left > 0; left--) {
@@ -205,11 +188,11 @@ export class BatchReader {
 
   #readKeyAndValue(): void {
     const keyBytes = this.#fieldLength();
-    this.#hasKey = keyBytes >= 0;
+    this.hasKey = keyBytes >= 0;
     this.keyStart = this.#at;
     this.keyEnd = this.#skip(Math.max(keyBytes, 0));
     const valueBytes = this.#fieldLength();
-    this.#hasValue = valueBytes >= 0;
+    this.hasValue = valueBytes >= 0;
     this.start = this.#at;
     this.end = this.#skip(Math.max(valueBytes, 0));
   }
@@ -219,7 +202,7 @@ export class BatchReader {
     const count = this.#varint();
     if (count < 0) throw corrupt(`Invalid header count ${count} before byte ${this.#at}.`);
     if (headers === null) {
-      this.#headers = count;
+      this.headerCount = count;
       if (count > 0) this.#countHeaders(count);
     }
     for (let index = 0; index < count; index++) {
@@ -253,9 +236,9 @@ export class BatchReader {
 
   /** Skips bytes, and returns the new position. */
   #skip(lengthBytes: number): number {
-    if (lengthBytes > this.#recordEnd - this.#at) {
+    if (lengthBytes > this.recordEnd - this.#at) {
       throw corrupt(
-        `${lengthBytes} bytes expected at byte ${this.#at}, but the record ends at ${this.#recordEnd}.`,
+        `${lengthBytes} bytes expected at byte ${this.#at}, but the record ends at ${this.recordEnd}.`,
       );
     }
     return this.#at += lengthBytes;
@@ -264,10 +247,10 @@ export class BatchReader {
   /** Reads a zigzag varint, rounded above 2^53. The common sizes of one and two bytes are handled inline. */
   #varint(): number {
     const at = this.#at;
-    if (at >= this.#recordEnd) return this.#longVarint();
+    if (at >= this.recordEnd) return this.#longVarint();
     let value = this.bytes[at]!, end = at + 1;
     if (value >= 0x80) {
-      if (end >= this.#recordEnd || this.bytes[end]! >= 0x80) return this.#longVarint();
+      if (end >= this.recordEnd || this.bytes[end]! >= 0x80) return this.#longVarint();
       value = value & 0x7f | this.bytes[end++]! << 7;
     }
     this.#at = end;
@@ -278,8 +261,8 @@ export class BatchReader {
     let value = 0;
     let unit = 1;
     for (let length = 0; length < SIGNED_BYTES_MAX; length++) {
-      if (this.#at >= this.#recordEnd) {
-        throw corrupt(`Truncated varint at byte ${this.#recordEnd}.`);
+      if (this.#at >= this.recordEnd) {
+        throw corrupt(`Truncated varint at byte ${this.recordEnd}.`);
       }
       const byte = this.bytes[this.#at++]!;
       value += (byte & 0x7f) * unit;

@@ -5,7 +5,7 @@
  */
 
 import type { BucketReport, NodeStatus } from "./node_status.ts";
-import type { ClusterProblem } from "./problem.ts";
+import { type ClusterProblem, NAMED_MAX } from "./problem.ts";
 
 /** The fields of a node's status that concern the backup. */
 export type BucketStatus = Pick<
@@ -17,7 +17,6 @@ export type BucketStatus = Pick<
 const UNVERIFIED_MS_MAX = 36 * 3_600_000;
 /** A rolling restart counts as complete when every node has been up for this time, in milliseconds. */
 const RESTART_PAUSE_MS_MAX = 3_600_000;
-const NAMED_MAX = 3;
 const RUNBOOKS = "docs/operating/runbooks";
 const MANIFEST_ADVICE =
   "Any copy of a manifest works, because the name includes the manifest's SHA-256. The segments that it lists are retained meanwhile. " +
@@ -142,7 +141,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   }
   if (missing.length > 0) {
     const text = `objects without a local replica are missing, corrupt or archived in the bucket: ${
-      some(missing)
+      listSample(missing)
     }`;
     const hasManifest = missing.some((name) => name.includes("/manifests/"));
     const advice = `Restore them from earlier object versions or from the archive tier. ${
@@ -151,7 +150,9 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     problems.push({ severity: "error", text, advice });
   }
   if (silent.length > 0) {
-    const text = `the backup lacks the latest messages of unresponsive partitions: ${some(silent)}`;
+    const text = `the backup lacks the latest messages of unresponsive partitions: ${
+      listSample(silent)
+    }`;
     const advice =
       "Start the nodes that host these partitions. If the nodes are running, wait for the upload to finish";
     problems.push({ severity: "warning", text, advice });
@@ -159,7 +160,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   return problems;
 }
 
-function some(names: readonly string[]): string {
+function listSample(names: readonly string[]): string {
   return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? " and more" : "");
 }
 

@@ -5,72 +5,60 @@
  * @module
  */
 
-import type { NodeReport, PartitionRow } from "../common/mod.ts";
+import type { NodeReport } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
 import { limitProblems } from "./limit_problems.ts";
-import type { MisplacedCount, MisplacedSegments } from "./misplaced_segments.ts";
+import type { MisplacedCount } from "./misplaced_segments.ts";
 import type { NodeStatus } from "./node_status.ts";
-import { type ClusterProblem, storageFailureOf } from "./problem.ts";
-
-/** Maximum number of partitions to name in one problem. A failed node can affect all partitions. */
-const NAMED_MAX = 3;
-
-/** The health of a partition. `holes` counts the segments that a restore could not recover. */
-export type PartitionHealth =
-  & Pick<PartitionRow, "under_replicated_segments" | "lossy_segments" | "recovering">
-  & { readonly name: string; readonly holes?: number };
+import type { ClusterOverview, PartitionHealth } from "./overview_report.ts";
+import { type ClusterProblem, listNames, NAMED_MAX, storageFailureOf } from "./problem.ts";
 
 /** Input of {@link problemsOf}. */
-export interface ClusterView {
+export interface ClusterView
+  extends Pick<ClusterOverview, "expectedNodes" | "misplaced" | "notBackedUp" | "unhealthy"> {
   /** The status of the queried node. */
   readonly queriedNode: NodeStatus;
   readonly nodes: readonly NodeReport[];
   /** The statuses of all nodes that responded. */
-  readonly statuses: Iterable<NodeStatus>;
-  readonly partitions: Iterable<PartitionHealth>;
-  readonly misplaced: MisplacedSegments["counts"];
-  /** See `MetadataState.expectedNodes`. */
-  readonly expectedNodes: number;
-  /** The number of topics with `remote.storage.enable=false`, and the first few names. */
-  readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
+  readonly statuses: readonly NodeStatus[];
 }
 
 /** Returns all problems, starting with those of the queried node. */
 export function problemsOf(view: ClusterView): ClusterProblem[] {
-  const { queriedNode, statuses, nodes, partitions } = view;
+  const { queriedNode, statuses, nodes, unhealthy } = view;
   const failure = storageFailureOf(queriedNode);
   if (failure !== null) return [failure];
-  const others = [...statuses].filter(({ id }) => id !== queriedNode.id);
-  const all = [...partitions];
+  const others = statuses.filter(({ id }) => id !== queriedNode.id);
+  const all = [queriedNode, ...others];
   return [
     ...diskProblems([queriedNode]),
     ...nodeProblems(nodes, queriedNode.id),
     ...diskProblems(others),
-    ...replicaProblems(all, {
+    ...replicaProblems(unhealthy, {
       expected: view.expectedNodes,
       present: nodes.filter(({ isDraining }) => !isDraining).length,
     }),
     ...misplacementProblems(view.misplaced.zone, "spread over too few zones"),
     ...misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
-    ...all.flatMap(partitionProblems),
-    ...backupProblems([queriedNode, ...others]),
+    ...unhealthy.flatMap(partitionProblems),
+    ...backupProblems(all),
     // Without a majority most background jobs fail, and their errors would obscure the cause.
-    ...queriedNode.raftLeader === null ? [] : [queriedNode, ...others].flatMap(jobProblems),
+    ...queriedNode.raftLeader === null ? [] : all.flatMap(jobProblems),
     ...queriedNode.bucket ? exclusionProblems(view.notBackedUp) : [],
-    ...lossProblems(all),
-    ...limitProblems([queriedNode, ...others]),
-    ...[queriedNode, ...others].flatMap(rebalanceProblems),
-    ...[queriedNode, ...others].flatMap(compactionProblems),
-    ...[queriedNode, ...others].flatMap(tieredStorageProblems),
-    ...[queriedNode, ...others].flatMap(queueProblems),
+    ...lossProblems(unhealthy),
+    ...limitProblems(all),
+    ...all.flatMap(rebalanceProblems),
+    ...all.flatMap(compactionProblems),
+    ...all.flatMap(tieredStorageProblems),
+    ...all.flatMap(queueProblems),
   ];
 }
 
 /** Reports full disks. Metadata counts their replicas as present, so they don't show as under-replicated. */
-function diskProblems(statuses: Iterable<NodeStatus>): ClusterProblem[] {
-  return [...statuses].filter(({ isDiskFull }) => isDiskFull).map(({ id }) => ({
+function diskProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+  return statuses.filter(({ isDiskFull }) => isDiskFull).map(({ id }) => ({
     severity: "error",
     text: `node ${id} has a full disk: it accepts no new data, and its replicas may be incomplete`,
     advice: "Free disk space on that node, delete topics, or reduce their retention",
@@ -141,10 +129,10 @@ function misplacementProblems(
   where: string,
 ): ClusterProblem[] {
   if (count === 0) return [];
-  const more = partitions > names.length ? ` and ${partitions - names.length} more partitions` : "";
+  const listed = listNames(names, { total: partitions, noun: "partitions" });
   return [{
     severity: "warning",
-    text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${names.join(", ")}${more}`,
+    text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${listed}`,
     advice: "Wait until the cluster has moved the replicas before you stop a zone or a host. " +
       "If the count doesn't decrease, check for nodes that are down, a full disk, a failing background job, " +
       "or segment.move.bytes.per.second=0",
@@ -162,13 +150,10 @@ export function replicaProblems(
     (sum, partition) => sum + partition.under_replicated_segments,
     0,
   );
-  const names = underReplicated.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
-  const more = underReplicated.length > NAMED_MAX
-    ? ` and ${underReplicated.length - NAMED_MAX} more partitions`
-    : "";
+  const names = listNames(underReplicated.map(({ name }) => name), { noun: "partitions" });
   return [{
     severity: "warning",
-    text: `${segments(count)} ${count === 1 ? "is" : "are"} under-replicated: ${names}${more}`,
+    text: `${segments(count)} ${count === 1 ? "is" : "are"} under-replicated: ${names}`,
     advice: present < expected
       ? `The cluster has ${present} of ${expected} expected nodes: start or add the others, and wait for replication. ` +
         `If the smaller size is intended, run: walrus cli nodes expect ${present}`
@@ -179,10 +164,10 @@ export function replicaProblems(
 /** Reports topics excluded from the backup. `false` is Kafka's default, so copied settings may have it by accident. */
 function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): ClusterProblem[] {
   if (count === 0) return [];
-  const more = count > names.length ? ` and ${count - names.length} more` : "";
+  const listed = listNames(names, { total: count, max: names.length });
   return [{
     severity: "note",
-    text: `excluded from the backup by remote.storage.enable=false: ${names.join(", ")}${more}`,
+    text: `excluded from the backup by remote.storage.enable=false: ${listed}`,
     advice:
       "A restore will not recover their messages. To include them, change the setting to true",
   }];

@@ -19,9 +19,8 @@ export const LAGS_MAX = 1000;
 
 /** The lag of all groups. */
 export interface GroupLagList {
-  /** Total number of groups and of members. */
+  /** Total number of groups. */
   groups: number;
-  members: number;
   /** Lag by group and topic, largest first, at most {@link LAGS_MAX} rows. */
   lags: { group: string; topic: string; lag: number; missed: number; members: number }[];
 }
@@ -38,7 +37,7 @@ export interface GroupLagsParts {
 /** Caches the lag of all groups for the metrics. */
 export class GroupLags {
   readonly #parts: GroupLagsParts;
-  #known: { lags: GroupLagList; atMs: number } | null = null;
+  #cached: { lags: GroupLagList; atMs: number } | null = null;
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: async () => [await this.now()].filter((list) => list !== null) }, {
@@ -75,12 +74,12 @@ export class GroupLags {
   /** Returns the lag, or `null` if this node isn't the coordinator or has no values yet. Never rejects. */
   async now(): Promise<GroupLagList | null> {
     const { clock, isCoordinator } = this.#parts;
-    if (!isCoordinator()) return this.#known = null;
-    if (clock.nowMs() - (this.#known?.atMs ?? -Infinity) > AGE_MS_MAX) {
+    if (!isCoordinator()) return this.#cached = null;
+    if (clock.nowMs() - (this.#cached?.atMs ?? -Infinity) > AGE_MS_MAX) {
       this.#refreshing ??= this.#refreshLags().finally(() => this.#refreshing = null);
       await Promise.race([this.#refreshing, sleep(clock, WAIT_MS_MAX)]);
     }
-    return this.#known?.lags ?? null;
+    return this.#cached?.lags ?? null;
   }
 
   async #lags(): Promise<GroupLagList["lags"]> {
@@ -91,7 +90,7 @@ export class GroupLags {
     const { clock, reports, skipped } = this.#parts;
     try {
       const lags = lagsOf(await reports(), skipped);
-      this.#known = { lags, atMs: clock.nowMs() };
+      this.#cached = { lags, atMs: clock.nowMs() };
     } catch {
       // No majority is reachable. Keep the stale values.
     }
@@ -116,9 +115,5 @@ export function lagsOf(
     }
     return [...byTopic.values()];
   });
-  return {
-    groups: reports.length,
-    members: reports.reduce((sum, { members }) => sum + members.length, 0),
-    lags: rows.sort((a, b) => b.lag - a.lag).slice(0, LAGS_MAX),
-  };
+  return { groups: reports.length, lags: rows.sort((a, b) => b.lag - a.lag).slice(0, LAGS_MAX) };
 }

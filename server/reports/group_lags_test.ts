@@ -26,24 +26,24 @@ Deno.test("lagsOf() sums over partitions, and reports the groups with the larges
 Deno.test("GroupLags caches its values, and bounds the wait for a refresh", async () => {
   const clock = new SimClock();
   let isCoordinator = true;
-  let answer = () => Promise.resolve([groupWith("g", [1])]);
-  let asked = 0;
+  let respond = () => Promise.resolve([groupWith("g", [1])]);
+  let refreshes = 0;
   const lags = new GroupLags({
     clock,
     isCoordinator: () => isCoordinator,
     skipped: () => 0,
     reports: () => {
-      asked++;
-      return answer();
+      refreshes++;
+      return respond();
     },
   });
   const lag = async () => (await clock.settle(lags.now()))?.lags[0]?.lag;
-  assert.deepEqual([await lag(), await lag(), asked], [1, 1, 1]);
+  assert.deepEqual([await lag(), await lag(), refreshes], [1, 1, 1]);
   await clock.runFor(10_000);
-  answer = () => Promise.reject(new Error("no majority"));
+  respond = () => Promise.reject(new Error("no majority"));
   assert.equal(await lag(), 1);
-  answer = () => new Promise(() => {});
-  assert.deepEqual([await lag(), await lag(), asked], [1, 1, 3]);
+  respond = () => new Promise(() => {});
+  assert.deepEqual([await lag(), await lag(), refreshes], [1, 1, 3]);
   isCoordinator = false;
   assert.equal(await lag(), undefined);
 });

@@ -63,15 +63,15 @@ export function reportedPartitions(
 export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   const { members, partitionNow, maybeYield, positions } = view;
   const rows = new Map<string, Map<string, GroupOffset>>();
-  let made = 0;
+  let rowCount = 0;
   const put = (group: string, name: string, position: Position) => {
-    const known = partitionNow(name);
-    if (known === undefined) return;
+    const partition = partitionNow(name);
+    if (partition === undefined) return;
     const own = rows.get(group) ?? new Map<string, GroupOffset>();
-    rows.set(group, own.set(name, rowOf(known, view.ends.get(name)?.next ?? null, position)));
+    rows.set(group, own.set(name, rowOf(partition, view.ends.get(name)?.next ?? null, position)));
   };
   for (const { groupId, commitMetadata, offset, partition } of positions) {
-    if (++made % ROWS_PER_CHECK === 0) await maybeYield();
+    if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
     if (partitionNow(partition.name)?.topicEpoch !== partition.topicEpoch) continue;
     const committed_ms = commitMetadata?.committedMs ?? null;
     put(groupId, partition.name, { committed: offset, committed_ms, member: null });
@@ -80,7 +80,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   for (const { group, members: each, ...head } of members) {
     for (const { id, partitions } of each) {
       for (const name of namesOf(partitions)) {
-        if (++made % ROWS_PER_CHECK === 0) await maybeYield();
+        if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
         const { committed = null, committed_ms = null } = rows.get(group)?.get(name) ?? {};
         put(group, name, { committed, committed_ms, member: id });
       }
@@ -96,9 +96,9 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const own = [...rows.get(group)?.values() ?? []].sort(byPartition);
     const head = heads.get(group) ?? { group, kind: null, state: "empty", members: [] };
     reports.push({ ...head, positions: own, lag: totalLagOf(own) });
-    if ((made += own.length) < ROWS_PER_CHECK) continue;
+    if ((rowCount += own.length) < ROWS_PER_CHECK) continue;
     await maybeYield();
-    made = 0;
+    rowCount = 0;
   }
   return reports;
 }

@@ -8,9 +8,7 @@
 import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
 import type { Misplacement, Topology } from "../cluster/placement/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
-
-/** Maximum number of partitions to name for each kind of failure domain. */
-const NAMED_MAX = 3;
+import { NAMED_MAX } from "./problem.ts";
 
 /** The segments with one kind of misplacement. */
 export interface MisplacedCount {
@@ -38,7 +36,7 @@ export class MisplacedSegments {
   readonly #topology: Topology;
   readonly #candidates: readonly number[];
   /** Results by replica set. Metadata interns replica sets, so the array works as a key. */
-  readonly #known: Map<readonly number[], Misplacement | null> = new Map();
+  readonly #cache: Map<readonly number[], Misplacement | null> = new Map();
 
   constructor({ draining, nodes }: MetadataState, { isLost, topology }: PlacementView) {
     this.#topology = topology();
@@ -59,10 +57,10 @@ export class MisplacedSegments {
   }
 
   #misplacementOf(replicas: readonly number[]): Misplacement | null {
-    let found = this.#known.get(replicas);
+    let found = this.#cache.get(replicas);
     if (found !== undefined) return found;
     found = this.#topology.misplacement(replicas, this.#candidates);
-    this.#known.set(replicas, found);
+    this.#cache.set(replicas, found);
     return found;
   }
 }

@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { PartitionRow } from "../common/mod.ts";
 import {
   isBackedUp,
   isFolded,
@@ -17,7 +18,6 @@ import {
   type SegmentInfo,
   totalSegmentsOf,
 } from "../metadata/mod.ts";
-import type { PartitionHealth } from "./cluster_problems.ts";
 import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
 import { isBlocked } from "./topics_report.ts";
 
@@ -27,6 +27,11 @@ const RECENT_PARTITIONS = 12;
 const RECENT_SEGMENTS = 24;
 /** Maximum number of unhealthy partitions to list, and of topics that are excluded from the backup. */
 const UNHEALTHY_MAX = 20;
+
+/** The health of a partition. `holes` counts the segments that a restore could not recover. */
+export type PartitionHealth =
+  & Pick<PartitionRow, "under_replicated_segments" | "lossy_segments" | "recovering">
+  & { readonly name: string; readonly holes?: number };
 
 /** Totals, recent segments and problems of the cluster. */
 export interface ClusterOverview {
@@ -69,14 +74,14 @@ export async function overviewReport(
   view: OverviewInput,
 ): Promise<ClusterOverview> {
   const topics = new Set<string>(), notBackedUp = new Set<string>();
-  let partitions = 0, seen = 0, segments = 0;
+  let partitions = 0, visited = 0, segments = 0;
   let recent: PartitionInfo[] = [];
   const urgent: PartitionHealth[] = [], lossy: PartitionHealth[] = [];
   let urgentCount = 0, lossyCount = 0, isRestored = false;
   const misplaced = new MisplacedSegments(state, view);
   for (const partition of [...state.partitions.values()]) {
     if (!view.isVisible(partition.topic.name)) continue;
-    if (++seen % ROWS_PER_CHECK === 0) await view.maybeYield();
+    if (++visited % ROWS_PER_CHECK === 0) await view.maybeYield();
     const health = healthOf(partition, view);
     const { lossy_segments, recovering, under_replicated_segments } = health;
     if (recovering || under_replicated_segments > 0) {

@@ -12,6 +12,18 @@ export interface ClusterProblem {
   readonly advice: string;
 }
 
+/** Maximum number of partitions, groups or objects to name in one problem. A failed node can affect all of them. */
+export const NAMED_MAX = 3;
+
+/** Lists the first names, as in `a, b, c and 7 more`. `total` is the number of all items, if `names` is a sample. */
+export function listNames(
+  names: readonly string[],
+  { max = NAMED_MAX, noun = "", total = names.length } = {},
+): string {
+  const listed = names.slice(0, max).join(", ");
+  return total > max ? `${listed} and ${total - max} more ${noun}`.trimEnd() : listed;
+}
+
 /** Formats a problem and its advice as one line. */
 export function problemLine({ advice, text }: ClusterProblem): string {
   return `${text.replace(/\.$/, "")}. ${advice}`;

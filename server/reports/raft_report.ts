@@ -15,21 +15,31 @@
 
 import type { NodeMetrics } from "../../client/wire/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
-import { formatAddress, unreachable } from "../../world/mod.ts";
+import { formatAddress } from "../../world/mod.ts";
 import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
+
+const ROLE_NAMES: Readonly<Record<RaftNode["status"]["role"], string>> = {
+  leader: "Leader",
+  follower: "Follower",
+  preCandidate: "Candidate",
+  candidate: "Candidate",
+};
 
 /** Builds the response to `METRICS`. */
 export function raftReport(status: RaftNode["status"], state: MetadataState): NodeMetrics {
+  const nodes = Object.fromEntries(
+    state.nodes.values().map((node) => [node.id, addressesOf(node)]),
+  );
   return {
     id: status.id,
-    state: roleText(status),
+    state: status.role === "follower" && !status.voter ? "Learner" : ROLE_NAMES[status.role],
     current_term: status.term,
     current_leader: status.leader,
     last_log_index: status.lastIndex,
     last_applied: status.applied,
     membership_config: {
       log_id: null,
-      membership: { configs: configsOf(status.config), nodes: nodesOf(state) },
+      membership: { configs: configsOf(status.config), nodes },
     },
     replication: status.role === "leader" ? replicationOf(status) : null,
   };
@@ -39,12 +49,6 @@ function configsOf(config: RaftNode["status"]["config"]): number[][] {
   return config.votersOutgoing.length > 0
     ? [config.voters, config.votersOutgoing].map((ids) => [...ids])
     : [[...config.voters]];
-}
-
-function nodesOf(state: MetadataState): Record<string, { addr: string; client_addr: string }> {
-  const nodes: Record<string, { addr: string; client_addr: string }> = {};
-  for (const node of state.nodes.values()) nodes[node.id] = addressesOf(node);
-  return nodes;
 }
 
 function addressesOf(node: NodeInfo): { addr: string; client_addr: string } {
@@ -58,18 +62,4 @@ function replicationOf(status: RaftNode["status"]): Record<string, { index: numb
   const indexes: Record<string, { index: number }> = { [status.id]: { index: status.lastIndex } };
   for (const [id, progress] of status.progress) indexes[id] = { index: progress.match };
   return indexes;
-}
-
-function roleText(status: RaftNode["status"]): string {
-  switch (status.role) {
-    case "leader":
-      return "Leader";
-    case "follower":
-      return status.voter ? "Follower" : "Learner";
-    case "candidate":
-    case "preCandidate":
-      return "Candidate";
-    default:
-      return unreachable(status.role);
-  }
 }

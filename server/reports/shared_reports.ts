@@ -21,7 +21,7 @@ export class SharedReports {
    * Queues `make` and returns its result. Requests with the same `key` share the result if they arrive before `make`
    * starts, so a report is never older than its request.
    */
-  ask<T>(key: unknown, make: () => T | Promise<T>): Promise<T> {
+  request<T>(key: unknown, make: () => T | Promise<T>): Promise<T> {
     const waiting = this.#waiting.get(key);
     if (waiting !== undefined) return waiting as Promise<T>;
     const clock = this.#clock;

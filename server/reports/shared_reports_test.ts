@@ -13,16 +13,16 @@ class BusyClock extends SimClock {
   }
 }
 
-Deno.test("SharedReports.ask() builds one report for all queued requests, and never returns an older one", async () => {
+Deno.test("SharedReports.request() builds one report for all queued requests, and never returns an older one", async () => {
   const clock = new SimClock();
   const queue = new SharedReports(clock);
   let entries = 0;
-  const ask = () => queue.ask("topics", () => `${entries}`);
-  const waiting = [ask(), ask()];
+  const request = () => queue.request("topics", () => `${entries}`);
+  const waiting = [request(), request()];
   entries = 1;
   assert.deepEqual(await clock.settle(Promise.all(waiting)), ["1", "1"]);
   entries = 2;
-  assert.equal(await clock.settle(ask()), "2");
+  assert.equal(await clock.settle(request()), "2");
 });
 
 Deno.test("SharedReports leaves most of the time to other work under many requests", async () => {
@@ -32,22 +32,22 @@ Deno.test("SharedReports leaves most of the time to other work under many reques
     clock.busyMs += REPORT_MS;
     return "";
   };
-  const ask = async (key: string) => {
-    for (;;) await queue.ask(key, make);
+  const request = async (key: string) => {
+    for (;;) await queue.request(key, make);
   };
-  for (let client = 0; client < 8; client++) ask(`state ${client}`);
+  for (let client = 0; client < 8; client++) request(`state ${client}`);
   await clock.runFor(1000);
   const share = clock.busyMs / clock.nowMs();
   assert.ok(share > 0.1 && share <= 0.25, `${share}`);
 });
 
-Deno.test("SharedReports.ask() builds the next report after a failure", async () => {
+Deno.test("SharedReports.request() builds the next report after a failure", async () => {
   const clock = new SimClock();
   const queue = new SharedReports(clock);
-  const failing = queue.ask("topics", () => {
+  const failing = queue.request("topics", () => {
     throw new Error("no metadata");
   });
-  const next = queue.ask("nodes", () => "here");
+  const next = queue.request("nodes", () => "here");
   await assert.rejects(clock.settle(failing), /no metadata/);
   assert.equal(await clock.settle(next), "here");
 });

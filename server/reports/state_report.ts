@@ -69,7 +69,7 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
     const held = segment === open ? view.open : segment;
     replicas[segment.number] = segment.replicas;
     segments[segment.number] = {
-      state: stateOf(segment),
+      state: segmentStateOf(segment),
       count: held?.count ?? null,
       bytes: held?.bytes ?? null,
       under_replicated: isUnderReplicated,
@@ -107,7 +107,8 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
   };
 }
 
-function stateOf(segment: SegmentInfo): "open" | "sealing" | "sealed" {
+/** Returns the state of a segment, as reports show it. */
+export function segmentStateOf(segment: SegmentInfo): "open" | "sealing" | "sealed" {
   if (segment.count !== null) return "sealed";
   return segment.isSealing ? "sealing" : "open";
 }

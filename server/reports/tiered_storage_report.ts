@@ -25,7 +25,7 @@ export interface TieredStorageReport {
   /** Offloaded segments that await rehydration, because their topic no longer has a local retention limit. */
   rehydratingSegments: number;
   /** After a restore: the number of segments that are still under an earlier cluster's prefix, by prefix. */
-  inOtherFolders: Record<string, number>;
+  inOtherPrefixes: Record<string, number>;
 }
 
 /** Builds the report. `backup` is `null` on a node without a bucket. */
@@ -55,7 +55,7 @@ export function tieredStorageReport(
     hasBucket: backup !== null,
     hasRestorePoint: backup !== null && backup.restorePointMs !== null,
     ...counts,
-    inOtherFolders: others,
+    inOtherPrefixes: others,
   };
 }
 
@@ -65,8 +65,8 @@ export function tieredStorageLines(report: TieredStorageReport): string[] {
   const { offloadedSegments: released, rehydratingSegments: returning } = report;
   const bytes = report.offloadedBytes;
   const size = bytes < 1e10 ? `${Math.ceil(bytes / 1e6)} MB` : `${Math.round(bytes / 1e9)} GB`;
-  const others = Object.entries(report.inOtherFolders).map(([folder, count]) =>
-    `keep the prefix ${folder}: ${count} of its segments are not yet copied to this cluster's prefix`
+  const others = Object.entries(report.inOtherPrefixes).map(([prefix, count]) =>
+    `keep the prefix ${prefix}: ${count} of its segments are not yet copied to this cluster's prefix`
   );
   // ⛔ After a restore, the old prefix is the only backup until the first new restore point exists.
   const own = report.hasRestorePoint

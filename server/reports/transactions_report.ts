@@ -10,7 +10,7 @@ import type { OpenTransaction, TransactionsReport } from "../common/mod.ts";
 import type { TransactionCalls } from "../features/transactions/mod.ts";
 import { parsePartitionName } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
-import type { ClusterProblem } from "./problem.ts";
+import { type ClusterProblem, listNames, NAMED_MAX } from "./problem.ts";
 
 /** Maximum number of partitions that a node reports. Those with the oldest open transactions are chosen. */
 const WAITING_MAX = 100;
@@ -18,8 +18,6 @@ const WAITING_MAX = 100;
 export const OLD_TRANSACTION_MS = 10_000;
 /** Maximum number of partitions to examine, oldest transaction first. Each costs a few RPCs. */
 const EXAMINED_MAX = 20;
-/** Maximum number of transactions to list as problems, and of partitions and groups to name in each. */
-const NAMED_MAX = 3;
 
 type Row = TransactionsReport[number];
 
@@ -80,8 +78,8 @@ export interface TransactionsView {
 /** Reports the transactions that are open or completing, oldest first. */
 export async function transactionsReport(view: TransactionsView): Promise<TransactionsReport> {
   const rows = new Map<string, Row>();
-  for (const { producerId, startedMs, ...known } of await view.calls.list()) {
-    const { groups, owner, partitions, state, timeoutMs, transactionalId: id } = known;
+  for (const { producerId, startedMs, ...listed } of await view.calls.list()) {
+    const { groups, owner, partitions, state, timeoutMs, transactionalId: id } = listed;
     rows.set(`${producerId}`, {
       id,
       producerId: `${producerId}`,
@@ -163,9 +161,9 @@ function problemOf(row: Row): ClusterProblem {
   const readers = waiting.length === 0
     ? ""
     : `: it blocks read_committed consumers of ${
-      named(waiting.map(({ partition }) => partition))
+      listNames(waiting.map(({ partition }) => partition))
     }` +
-      (groups.length === 0 ? "" : ` (groups: ${named(groups)})`);
+      (groups.length === 0 ? "" : ` (groups: ${listNames(groups)})`);
   const text = `the transaction ${whose} has been open for ${seconds(openMs)}${readers}`;
   const abort = `walrus cli transactions abort ${producerId}`;
   if (state === "hanging") {
@@ -179,13 +177,10 @@ function problemOf(row: Row): ClusterProblem {
     }. If its producer is down, run: ${abort}`;
     return { severity: "note", text, advice };
   }
-  const advice = `It is ${state}, and completes when writes to ${named(partitions)} succeed again`;
+  const advice = `It is ${state}, and completes when writes to ${
+    listNames(partitions)
+  } succeed again`;
   return { severity: "warning", text, advice };
-}
-
-function named(names: readonly string[]): string {
-  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "";
-  return `${names.slice(0, NAMED_MAX).join(", ")}${more}`;
 }
 
 function seconds(ms: number): string {

@@ -203,12 +203,7 @@ export class AgedSteps {
     await this.#insist(machine, async (broker) => {
       const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
       const queriedNode = statuses.find(({ id }) => id === machine.nodeId)!;
-      const view = {
-        queriedNode,
-        statuses,
-        nodes: await broker.nodes(),
-        partitions: overview.unhealthy,
-      };
+      const view = { queriedNode, statuses, nodes: await broker.nodes() };
       const problems = problemsOf({ ...overview, ...view });
       assert.deepEqual(problems.filter(({ severity }) => severity !== "note").map(problemLine), []);
     });

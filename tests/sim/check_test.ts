@@ -34,7 +34,7 @@ async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
       call(async (broker) => {
         const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
         const view = { queriedNode: statuses[0]!, statuses, nodes: await broker.nodes() };
-        return problemsOf({ ...overview, ...view, partitions: overview.unhealthy })
+        return problemsOf({ ...overview, ...view })
           .map((problem) => `${problem.severity} ${problemLine(problem)}`).join("\n");
       }),
   };

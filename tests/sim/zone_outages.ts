@@ -205,7 +205,7 @@ class ZoneOutages {
       await broker.nodes(),
       await broker.overview(),
     ];
-    const view = { ...overview, queriedNode, nodes, statuses: [], partitions: overview.unhealthy };
+    const view = { ...overview, queriedNode, nodes, statuses: [] };
     const problem = problemsOf(view).find(({ severity }) => severity !== "note");
     if (problem !== undefined) throw new Error(problem.text);
   }

@@ -20,7 +20,7 @@ import { metricRoutes } from "./metrics.ts";
 import { NODE_ROUTES } from "./nodes.ts";
 import { COMMIT_OFFSETS_ROUTE, LIST_OFFSETS_ROUTE } from "./offsets.ts";
 import type { HttpParts } from "./open_http.ts";
-import { HttpError, problemResponse } from "./problems.ts";
+import { HttpError, invalidRequest, problemResponse } from "./problems.ts";
 import { QUEUE_OPERATION_ROUTES } from "./queue_operations.ts";
 import { QUEUE_ROUTES } from "./queues.ts";
 import { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
@@ -92,12 +92,12 @@ export function makeApp(parts: HttpParts): App {
   /** Rejects unknown query parameters. Ignoring a misspelled `dryRun` would change what the request does. */
   const unknownParameterOf = (request: HonoRequest): HttpError | null => {
     const [route] = routesOf(app, request.method, request.path);
-    const known = parameters.get(`${route?.method} ${route?.path}`);
-    const unknown = Object.keys(request.query()).filter((name) => known?.includes(name) === false);
-    if (known === undefined || unknown.length === 0) return null;
-    const hint = known.length === 0 ? "this route takes no parameters" : `use ${known.join(", ")}`;
+    const valid = parameters.get(`${route?.method} ${route?.path}`);
+    const unknown = Object.keys(request.query()).filter((name) => valid?.includes(name) === false);
+    if (valid === undefined || unknown.length === 0) return null;
+    const hint = valid.length === 0 ? "this route takes no parameters" : `use ${valid.join(", ")}`;
     const detail = `unknown query parameter ${unknown.join(", ")}: ${hint}`;
-    return new HttpError(400, "invalidRequest", detail);
+    return invalidRequest(detail);
   };
   app.use(async (context, next) => {
     const { req } = context;

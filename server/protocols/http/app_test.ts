@@ -43,7 +43,7 @@ Deno.test("makeApp() allows login behind a proxy when anonymous access is enable
     access,
     guard: testGuard(new SimClock()),
     openAccess: () => access,
-    awaitQuota: () => Promise.resolve(),
+    connection: idleConnection(),
   };
   const env = fake<AppEnv["Bindings"]>({ session: { client } });
   const ask = async (path: string, body: unknown) => {

@@ -13,7 +13,7 @@ import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../common/mo
 import { type BatchProducer, BatchWriter, type Message } from "../../records/mod.ts";
 import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { problemWithHeaders } from "../../features/queues/mod.ts";
-import { explained, HttpError, problemOf } from "./problems.ts";
+import { explained, HttpError, invalidRequest, problemOf } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
 import type { LinesPosition, MessagePosition } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
@@ -114,11 +114,7 @@ export function validateHeaders(
 ): void {
   const problem = problemWithHeaders(headers, dateMs);
   if (problem === null) return;
-  throw new HttpError(
-    400,
-    "invalidRequest",
-    `message ${index + 1}: ${problem}. Nothing was stored`,
-  );
+  throw invalidRequest(`message ${index + 1}: ${problem}. Nothing was stored`);
 }
 
 /**

@@ -9,7 +9,7 @@
 
 import { type IncomingMessage, Server, type ServerResponse, STATUS_CODES } from "node:http";
 import { makeApp } from "./app.ts";
-import { HttpError, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
+import { HttpError, invalidRequest, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
 import { BYTES_TYPE, JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
 import type { ConnectionStream } from "./connection_stream.ts";
 import type { HttpSession, SessionServer } from "./http_session.ts";
@@ -70,7 +70,7 @@ export class HttpServer implements SessionServer {
         "tooLarge",
         `request headers exceed ${HEAD_BYTES_MAX} bytes`,
       )
-      : new HttpError(400, "invalidRequest", "malformed HTTP/1.1 request");
+      : invalidRequest("malformed HTTP/1.1 request");
     const text = `${JSON.stringify(problemOf(problem))}\n`;
     stream.mustLinger = true;
     stream.end(
@@ -196,11 +196,7 @@ function requestOf(
     url.startsWith("/") ? `http://${headers.host ?? "localhost"}${url}` : url,
   );
   if (address === null) {
-    return new HttpError(
-      400,
-      "invalidRequest",
-      "the request path and Host header form no valid URL",
-    );
+    return invalidRequest("the request path and Host header form no valid URL");
   }
   return new Request(address, {
     // `Request` forbids TRACE. The substitute matches no route either.

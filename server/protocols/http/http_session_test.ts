@@ -77,7 +77,7 @@ class TestClient {
       decompression: new DecompressionBudget(clock),
     });
     this.session = this.open({
-      connection: new ClientConnection(served),
+      connection: Object.assign(new ClientConnection(served), { awaitQuota }),
       listener: 0,
       acceptedMs: clock.nowMs(),
       guard: testGuard(clock),
@@ -89,9 +89,6 @@ class TestClient {
       }),
       access,
       openAccess: () => access,
-      delayMs: () => 0,
-      awaitQuota,
-      letPass: () => {},
     });
     this.ended = this.session.run();
   }

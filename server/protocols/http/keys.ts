@@ -8,7 +8,7 @@ import { z } from "@hono/zod-openapi";
 import type { KeyLookupResult, TableRow } from "../../features/compaction/key_lookup/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
 import { reservePageBytes } from "./messages.ts";
-import { HttpError } from "./problems.ts";
+import { HttpError, invalidRequest } from "./problems.ts";
 import { jsonOf, type Route, route } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
 
@@ -133,6 +133,6 @@ function decode(name: string, text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text, { alphabet: "base64url" });
   } catch {
-    throw new HttpError(400, "invalidRequest", `invalid ${name} "${text}": expected base64url`);
+    throw invalidRequest(`invalid ${name} "${text}": expected base64url`);
   }
 }

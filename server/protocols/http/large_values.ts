@@ -11,7 +11,7 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { assertLocal, type Scheduler } from "../../../world/mod.ts";
 import { WRITE_CHUNK_BYTES } from "../mod.ts";
-import { controlCharsIn, ESCAPED_FRACTION_MAX } from "./message_json.ts";
+import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./message_json.ts";
 
 /**
  * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller chunks would let a
@@ -24,8 +24,6 @@ const MARK = "\ud800";
 /** Prefix of a placeholder in JSON. It cannot occur inside a string, where quotes are always escaped. */
 const MARK_JSON = ':"\\ud800';
 const QUOTE = 0x22;
-/** Maximum number of continuation bytes in a UTF-8 character. */
-const CONTINUATION_BYTES_MAX = 3;
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -113,14 +111,6 @@ export class LargeValues {
     if (turns.isTimeUp || turns.isSpent("encode")) await turns.next("encode");
     turns.spend("encode", STEP_MS_MIN);
   }
-}
-
-/** Moves a position back to the first byte of its character. */
-function characterStart(bytes: Uint8Array, position: number): number {
-  if (position >= bytes.length) return bytes.length;
-  let at = position;
-  while (position - at < CONTINUATION_BYTES_MAX && (bytes[at]! & 0xc0) === 0x80) at--;
-  return at;
 }
 
 function escapedLengthOf(text: Uint8Array): number {

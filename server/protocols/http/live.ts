@@ -40,17 +40,7 @@ export interface LiveParts {
 
 /** Returns the response body. */
 export function liveEvents(parts: LiveParts): ReadableStream<Uint8Array> {
-  const events = eventsOf(parts);
-  return new ReadableStream({
-    async pull(controller) {
-      const { done, value } = await events.next();
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    async cancel() {
-      await events.return(undefined);
-    },
-  }, { highWaterMark: 0 });
+  return ReadableStream.from(eventsOf(parts));
 }
 
 async function* eventsOf(

@@ -37,7 +37,7 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
     last.access.user !== null;
   const access = isSame ? last.access : await newAccess(request, { header, session, token });
   // ⛔ Throttle here. Otherwise a client could evade its quota by opening a connection per request.
-  if (!isAcknowledgement(request)) await client.awaitQuota();
+  if (!isAcknowledgement(request)) await client.connection.awaitQuota();
   return access;
 }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { idleConnection } from "../../../tests/helpers/protocols/mod.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { UnauthenticatedError } from "../../common/mod.ts";
@@ -13,7 +14,7 @@ Deno.test("accessOf() verifies credentials once per connection, until the passwo
   const client = {
     access: open(),
     openAccess: open,
-    awaitQuota: () => Promise.resolve(),
+    connection: idleConnection(),
     clock: new RealClock(),
   };
   const session = fake<HttpSession>({ client, lastLogin: null });

@@ -8,6 +8,7 @@ import { LinearSearch } from "../../common/mod.ts";
 import { compareDecimals, decimalFrom, ExactNumber, parseExactJson } from "../../../world/mod.ts";
 import type { Message } from "../../records/mod.ts";
 import { hasMoreValues } from "./json_limit.ts";
+import { characterStart } from "./message_json.ts";
 
 /** Tests whether a message matches. Each step of the generator takes bounded time. */
 export type MessageFilter = (message: Message) => Generator<void, boolean, void>;
@@ -59,19 +60,12 @@ export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | n
 function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<void, boolean, void> {
   if (bytes === null) return false;
   for (let start = 0, matched = 0;; yield) {
-    const end = characterStartAt(bytes, start + STEP_BYTES);
+    const end = characterStart(bytes, start + STEP_BYTES);
     matched = search.scan(folded(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);
     if (matched === search.length) return true;
     if (end >= bytes.length) return false;
     start = end;
   }
-}
-
-/** Moves an index back to the first byte of its UTF-8 character, by at most three bytes. */
-function characterStartAt(utf8: Uint8Array, index: number): number {
-  let start = index;
-  while (start < utf8.length && start > index - 3 && (utf8[start]! & 0xc0) === 0x80) start--;
-  return start;
 }
 
 /** Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the next chunk. */

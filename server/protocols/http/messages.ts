@@ -15,7 +15,7 @@ import { MergedReader } from "./merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "./message_filter.ts";
 import { bytesOf, Message, messageOf, NewMessage } from "./message_json.ts";
 import { formatPageCursor, type Selection, startOf, type StartQuery } from "./page_cursor.ts";
-import { HttpError } from "./problems.ts";
+import { invalidRequest } from "./problems.ts";
 import { ReadReservation, UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "./routes.ts";
@@ -191,7 +191,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     if (type === LINES_TYPE) {
       if (idempotencyKey !== undefined || key !== undefined) {
         const detail = "a line stream cannot have a key or an Idempotency-Key: send a JSON array";
-        throw new HttpError(400, "invalidRequest", detail);
+        throw invalidRequest(detail);
       }
       const lines = req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
       const onStored = (bytes: number) => void (session.bodyBytes -= bytes);

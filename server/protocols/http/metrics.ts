@@ -32,7 +32,7 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
       const { clock } = context.env.session.client;
       const broker = isPublic ? reports() : context.var.access.broker();
       // The output is large with many partitions, so format one at a time and share it among concurrent scrapers.
-      const text = await (texts ??= new SharedReports(clock)).ask(
+      const text = await (texts ??= new SharedReports(clock)).request(
         broker,
         async () => await formatMetrics(await broker.metrics(), { format, turns: clock.turns }),
       );

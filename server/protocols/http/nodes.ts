@@ -13,6 +13,7 @@ import {
   OLD_TRANSACTION_MS,
   problemsOf,
   RESTORED_NOTE,
+  segmentStateOf,
   tieredStorageLines,
   transactionProblems,
   verificationLines,
@@ -233,15 +234,7 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     describeNodes(call),
   ]);
   const { partitions, recent, segments, topics, unhealthy, unhealthyCount, urgentCount } = overview;
-  const problems = problemsOf({
-    queriedNode: local,
-    statuses,
-    nodes,
-    partitions: unhealthy,
-    misplaced: overview.misplaced,
-    expectedNodes: overview.expectedNodes,
-    notBackedUp: overview.notBackedUp,
-  });
+  const problems = problemsOf({ ...overview, queriedNode: local, statuses, nodes });
   problems.push(...await oldTransactions(broker, statuses));
   if (overview.isRestored) problems.push(RESTORED_NOTE);
   const omitted = unhealthyCount - unhealthy.length;
@@ -324,12 +317,12 @@ function segmentsOf(
   return {
     topic: partition.topic.name,
     partition: partition.index,
-    segments: segments.map(({ count, isSealing, leader, number, replicas }) => ({
-      number,
-      leader,
-      replicas: [...replicas],
-      messages: count,
-      state: count !== null ? "sealed" : isSealing ? "sealing" : "open",
+    segments: segments.map((segment) => ({
+      number: segment.number,
+      leader: segment.leader,
+      replicas: [...segment.replicas],
+      messages: segment.count,
+      state: segmentStateOf(segment),
     })),
   };
 }

@@ -12,7 +12,7 @@ import { TopicRecreatedError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import type { ReadOffsets } from "./merged_reader.ts";
 import { timeMsOf } from "./message_json.ts";
-import { HttpError } from "./problems.ts";
+import { HttpError, invalidRequest } from "./problems.ts";
 
 /** Maximum number of partitions per cursor. Each page reads all of them, and the cursor lists all of them. */
 const MERGED_PARTITIONS_MAX = 100;
@@ -39,11 +39,11 @@ export function parsePageCursor(text: string, topic: TopicDescription): Selectio
   const places: ReadOffsets = new Map(
     (list ?? "").split(",").map((pair) => pair.split(":").map(Number) as [number, number]),
   );
-  const isKnown = [...places].every(([partition, offset]) =>
+  const isValid = [...places].every(([partition, offset]) =>
     topic.partitions[partition] !== undefined && Number.isSafeInteger(offset)
   );
-  if (list === undefined || !isKnown || places.size > MERGED_PARTITIONS_MAX) {
-    throw new HttpError(400, "invalidRequest", `invalid cursor ${text} for topic ${topic.name}`);
+  if (list === undefined || !isValid || places.size > MERGED_PARTITIONS_MAX) {
+    throw invalidRequest(`invalid cursor ${text} for topic ${topic.name}`);
   }
   if (topicId !== topic.topicId) throw new TopicRecreatedError(topic.name);
   const isAllPartitions = places.size > 1 || text.startsWith("00:");
@@ -106,5 +106,5 @@ function parseTime(time: string): number {
   const timeMs = timeMsOf(time);
   if (!Number.isNaN(timeMs)) return timeMs;
   const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
-  throw new HttpError(400, "invalidRequest", detail);
+  throw invalidRequest(detail);
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { STATUS_CODES } from "node:http";
 import { HTTPException } from "hono/http-exception";
 import { type ErrorCode, errorCodeOf, wireMessage } from "../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../features/groups/mod.ts";
@@ -64,24 +65,6 @@ const GROUP_STATUSES: Partial<Record<GroupProblem, number>> = {
 /** The media type of {@link problemResponse}. */
 export const PROBLEM_TYPE = "application/problem+json";
 
-const TITLES: Readonly<Record<number, string>> = {
-  400: "Bad Request",
-  401: "Unauthorized",
-  403: "Forbidden",
-  404: "Not Found",
-  405: "Method Not Allowed",
-  409: "Conflict",
-  410: "Gone",
-  413: "Content Too Large",
-  415: "Unsupported Media Type",
-  421: "Misdirected Request",
-  431: "Request Header Fields Too Large",
-  500: "Internal Server Error",
-  503: "Service Unavailable",
-  504: "Gateway Timeout",
-  507: "Insufficient Storage",
-};
-
 /** An HTTP-specific error with an explicit status. */
 export class HttpError extends Error {
   override readonly name = "HttpError";
@@ -93,6 +76,11 @@ export class HttpError extends Error {
   ) {
     super(message, options);
   }
+}
+
+/** Returns the error for an invalid request, with status 400. */
+export function invalidRequest(detail: string): HttpError {
+  return new HttpError(400, "invalidRequest", detail);
 }
 
 /** Wraps an error, keeping its status and code and appending `more` to its detail. */
@@ -110,7 +98,7 @@ export function problemOf(error: unknown): Problem {
     : isHttpError
     ? error.message
     : wireMessage(error);
-  return { title: TITLES[status] ?? "", status, detail, code };
+  return { title: STATUS_CODES[status] ?? "", status, detail, code };
 }
 
 function classify(error: unknown): { code: string; status: number } {

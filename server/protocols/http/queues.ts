@@ -24,7 +24,7 @@ import {
 } from "../../features/queues/mod.ts";
 import { type LargeValueSink, Message, messageJson, timeText } from "./message_json.ts";
 import { pageBytes, reservePageBytes } from "./messages.ts";
-import { HttpError, problemOf } from "./problems.ts";
+import { HttpError, invalidRequest, problemOf } from "./problems.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
   count,
@@ -232,7 +232,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     // Reject a body, which the other worker routes have. Ignoring it would silently drop `waitMs`.
     if (Number(context.req.header("content-length")) > "{}".length) {
       const detail = "take accepts no body: use query parameters, as in take?count=10&waitMs=5000";
-      throw new HttpError(400, "invalidRequest", detail);
+      throw invalidRequest(detail);
     }
     const { client } = session;
     const { count, leaseMs = null, waitMs, worker } = query;

@@ -8,7 +8,7 @@
 import type { IncomingMessage } from "node:http";
 import { LARGE_REQUEST_BYTES_MIN, LargeRequest } from "../mod.ts";
 import type { HttpSession } from "./http_session.ts";
-import { HttpError } from "./problems.ts";
+import { HttpError, invalidRequest } from "./problems.ts";
 
 /** Media type of JSON. */
 export const JSON_TYPE = "application/json";
@@ -20,7 +20,7 @@ export const LINES_TYPE = "application/x-ndjson";
 const LINE_FEED = 0x0a;
 
 const ABORTED = Object.freeze(
-  new HttpError(400, "invalidRequest", "the connection closed before the body was complete"),
+  invalidRequest("the connection closed before the body was complete"),
 );
 
 /** Streams the body of one request and owns its memory reservation. */
@@ -34,8 +34,8 @@ export class RequestBody {
   #isReleased = false;
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
-    const { budgets, guard } = session.client;
-    this.#largeRequest = new LargeRequest(budgets, session.client);
+    const { guard } = session.client;
+    this.#largeRequest = new LargeRequest(session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isLineStream = mediaTypeOf(type) === LINES_TYPE;
     /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
@@ -83,14 +83,14 @@ export class RequestBody {
         const reserving = this.#isReleased
           ? undefined
           : this.#largeRequest.begin(expectedBytes(), session.bodyBytes);
-        if (reserving !== undefined) await this.#take(reserving);
+        if (reserving !== undefined) await this.#awaitReservation(reserving);
         session.mayPause = isLineStream;
         incoming.resume();
       },
     }, { highWaterMark: 0 });
   }
 
-  async #take(reserving: Promise<void>): Promise<void> {
+  async #awaitReservation(reserving: Promise<void>): Promise<void> {
     try {
       await reserving;
     } catch (error) {

@@ -59,9 +59,9 @@ export function rejectionOf(
   { isOpen, loginOrigin, ...names }: GuardOptions,
 ): HttpError | null {
   const { host, hostname } = new URL(request.url);
-  const isKnown = (name: string) => isNodeName(name, names);
+  const isOwnName = (name: string) => isNodeName(name, names);
   // Check the host only for anonymous access, because a DNS rebinding page has no credentials.
-  if (isOpen && !isKnown(hostname)) {
+  if (isOpen && !isOwnName(hostname)) {
     return new HttpError(
       421,
       "unknownHost",
@@ -76,7 +76,7 @@ export function rejectionOf(
   if (page?.host === host && (site === null || site === "none")) return null;
   // ⛔ If a proxy has rewritten `Host`, only `Origin` reveals DNS rebinding against the proxy.
   const isTrustedOrigin = !isOpen || page?.protocol === "https:" ||
-    (page !== null && isKnown(page.hostname));
+    (page !== null && isOwnName(page.hostname));
   if (site === "same-origin" && isTrustedOrigin) return null;
   const isFromLogin = !isOpen && origin !== null && origin === loginOrigin;
   if (site === null && isFromLogin && !canBeForm(request)) return null;

@@ -12,7 +12,7 @@ import type { Broker } from "../../broker/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { HttpParts } from "./open_http.ts";
-import { HttpError, Problem, PROBLEM_TYPE, problemResponse } from "./problems.ts";
+import { invalidRequest, Problem, PROBLEM_TYPE, problemResponse } from "./problems.ts";
 import { BYTES_TYPE } from "./request_body.ts";
 
 /** The context of a handler. */
@@ -119,7 +119,7 @@ export function newApp(): App {
     defaultHook: (result) => {
       if (result.success) return;
       const detail = [...new Set(result.error.issues.map(issueText))].join("; ");
-      return problemResponse(new HttpError(400, "invalidRequest", detail));
+      return problemResponse(invalidRequest(detail));
     },
   });
 }

@@ -50,12 +50,7 @@ import {
   UnsupportedRequestError,
 } from "./frames.ts";
 import { shortenProduce } from "./oversized_produce.ts";
-import {
-  estimateOf,
-  isLookupFrame,
-  isNeverDelayedFrame,
-  isProduceFrame,
-} from "./request_memory.ts";
+import { apiOf, estimateOf } from "./request_memory.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
 
@@ -107,9 +102,9 @@ export class KafkaSession implements Session {
   #inFlight = 0;
   #inFlightBytes = 0;
   /** Resolves when any in-flight Produce request completes. */
-  #oneDone: PromiseWithResolvers<void> | null = null;
+  #nextCompletion: PromiseWithResolvers<void> | null = null;
   /** Resolves when the last Produce request has started all its appends. The read buffer must not be reused earlier. */
-  #heldBack: Promise<void> | null = null;
+  #appendsStarted: Promise<void> | null = null;
   #isSarama = false;
   #reads = 0;
   /** True from a read until its last request is handled. */
@@ -124,7 +119,7 @@ export class KafkaSession implements Session {
   #failure: unknown = null;
   #wait: DataWait | null = null;
   /** A pending read that started during a long poll. */
-  #ahead: Promise<number | null> | null = null;
+  #pendingRead: Promise<number | null> | null = null;
   /** Whether the client has closed its sending side. It may still read responses. */
   #isInputClosed = false;
   #appends: { broker: Broker; ordered: OrderedAppends } | null = null;
@@ -139,7 +134,7 @@ export class KafkaSession implements Session {
     this.#parts = parts;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
     const { large } = this.#admission = new Admission(client, { decompresses: false });
-    this.#largeRequest = new LargeRequest(client.budgets, client);
+    this.#largeRequest = new LargeRequest(client);
     this.#reader = new FrameReader({
       maxFrameBytes: parts.maxFrameBytes,
       isBigEndian: true,
@@ -149,6 +144,7 @@ export class KafkaSession implements Session {
     const login = this.#login = new SaslLogin(client.access);
     this.#host = hostOf(client.connection);
     const { budgets, clock, listener } = client;
+    const delayMs = (responseBytes: number) => client.connection.delayMs(responseBytes);
     this.#shared = {
       parts,
       login,
@@ -156,13 +152,13 @@ export class KafkaSession implements Session {
       clock,
       budgets,
       large,
-      delayMs: client.delayMs,
+      delayMs,
       served: SERVED,
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
-      holdBack: (until) => this.#heldBack = until,
+      holdBack: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,
       // ⛔ Don't retain the name. Any client could send a very long one on each of its connections.
       setLibrary: (name) => this.#isSarama = name === "sarama",
@@ -178,7 +174,7 @@ export class KafkaSession implements Session {
     this.#singleParts = {
       ...parts,
       names: new PartitionNames(),
-      delayMs: client.delayMs,
+      delayMs,
       encode: (header, response) => runSync(this.#encode(header, response)),
       onDone: (request) => this.#onSingleDone(request),
       onBroken: this.#fail,
@@ -202,7 +198,7 @@ export class KafkaSession implements Session {
     const { connection } = this.#client;
     try {
       await this.#serveReads();
-      await this.#settle();
+      await this.#flushResponses();
       if (this.#login.hasFailed) await this.#awaitClose();
     } catch (error) {
       this.#recordFailure(error);
@@ -236,7 +232,7 @@ export class KafkaSession implements Session {
     this.#wait?.cancel();
     if (this.#isServing) return;
     const reads = this.#reads;
-    const closed = this.#settle().catch(() => {}).then(() => {
+    const closed = this.#flushResponses().catch(() => {}).then(() => {
       // ⛔ If more requests were read in the meantime, they are appended and need responses. `run` then closes later.
       if (this.#reads === reads) this.#client.connection.close();
     });
@@ -264,19 +260,19 @@ export class KafkaSession implements Session {
   }
 
   /** Resolves when the responses to all received requests are sent. */
-  async #settle(): Promise<void> {
-    await this.#allDone();
+  async #flushResponses(): Promise<void> {
+    await this.#awaitInFlight();
     await this.#responses.send();
   }
 
   /** Resolves when no Produce request is in flight. */
-  async #allDone(): Promise<void> {
-    while (this.#inFlight > 0) await this.#nextDone();
+  async #awaitInFlight(): Promise<void> {
+    while (this.#inFlight > 0) await this.#awaitCompletion();
   }
 
-  #nextDone(): Promise<void> {
-    this.#oneDone ??= Promise.withResolvers<void>();
-    return this.#oneDone.promise;
+  #awaitCompletion(): Promise<void> {
+    this.#nextCompletion ??= Promise.withResolvers<void>();
+    return this.#nextCompletion.promise;
   }
 
   /**
@@ -288,7 +284,7 @@ export class KafkaSession implements Session {
     const timer = clock.after(FAILED_LOGIN_MS_MAX, () => connection.close());
     const rest = new Uint8Array(DISCARD_BYTES);
     try {
-      await this.#ahead;
+      await this.#pendingRead;
       while (await connection.read(rest) !== null) { /* discard input */ }
     } finally {
       timer.cancel();
@@ -304,9 +300,9 @@ export class KafkaSession implements Session {
         this.#reader.bufferedBytes,
       );
       if (reserving !== undefined) await reserving;
-      const count = await (this.#ahead ?? this.#client.connection.read(this.#reader.space()));
+      const count = await (this.#pendingRead ?? this.#client.connection.read(this.#reader.space()));
       if (count === null) return;
-      this.#ahead = null;
+      this.#pendingRead = null;
       this.#reads++;
       // ⛔ Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so they would retry here
       // for minutes and then drop their messages. This node's leader metadata may also be stale.
@@ -333,7 +329,7 @@ export class KafkaSession implements Session {
   /** Responds to an oversized Produce request. Any other oversized request closes the connection. */
   async #serveOversized(): Promise<void> {
     this.#isServing = true;
-    await this.#ahead;
+    await this.#pendingRead;
     const { announcedBytes: lengthBytes, maxFrameBytes } = this.#reader;
     const tooLarge = `request of ${lengthBytes} bytes exceeds the limit of ${maxFrameBytes}`;
     const { access, connection } = this.#client;
@@ -385,7 +381,7 @@ export class KafkaSession implements Session {
       return this.#login.nextRawToken(bytes.subarray(start, end)).then(this.#responses.reserve());
     }
     const { connection } = this.#client;
-    if (connection.isPassing && !isNeverDelayedFrame(bytes.subarray(start, end))) {
+    if (connection.isPassing && !apiOf(bytes, start)?.isNeverDelayed) {
       const delay = connection.endPass();
       if (delay !== undefined) return delay.then(() => this.#serve());
     }
@@ -397,7 +393,7 @@ export class KafkaSession implements Session {
     const frame = bytes.subarray(start, end);
     // Throttle before admission, so that a delayed request holds no memory for its response. A large request keeps the
     // reservation for its own bytes. The pool evicts it if other clients are waiting for that memory.
-    const delay = isLookupFrame(frame) ? connection.awaitLookup(lengthBytes) : undefined;
+    const delay = apiOf(frame)?.isLookup ? connection.awaitLookup(lengthBytes) : undefined;
     const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
     if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
     return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
@@ -406,7 +402,8 @@ export class KafkaSession implements Session {
   /** Reserves memory for a request and decodes it. A Produce request that decodes in one step needs no reservation. */
   #admitAndDecode(frame: Uint8Array): Request | null | Promise<Request | null> {
     const steps = this.#decode(frame);
-    const first = isProduceFrame(frame) ? steps.next() : null;
+    // A Produce request consists mostly of records, which aren't decoded into objects.
+    const first = apiOf(frame) === APIS.Produce ? steps.next() : null;
     if (first?.done) return first.value;
     const { access, budgets } = this.#client;
     // ⛔ Skip admission for unauthenticated clients. They receive no partition data and must not delay other clients.
@@ -433,13 +430,13 @@ export class KafkaSession implements Session {
   }
 
   async #handleAfterAll(request: Request): Promise<void> {
-    if (this.#inFlight > 0) await this.#allDone();
+    if (this.#inFlight > 0) await this.#awaitInFlight();
     await this.#handle(request);
     if (this.#mustWait) await this.#awaitCapacity();
   }
 
   get #mustWait(): boolean {
-    return this.#heldBack !== null || this.#isInFlightFull || this.#isUnread;
+    return this.#appendsStarted !== null || this.#isInFlightFull || this.#isUnread;
   }
 
   get #isInFlightFull(): boolean {
@@ -451,9 +448,9 @@ export class KafkaSession implements Session {
   }
 
   async #awaitCapacity(): Promise<void> {
-    if (this.#heldBack !== null) await this.#heldBack;
-    this.#heldBack = null;
-    while (this.#isInFlightFull) await this.#nextDone();
+    if (this.#appendsStarted !== null) await this.#appendsStarted;
+    this.#appendsStarted = null;
+    while (this.#isInFlightFull) await this.#awaitCompletion();
     if (this.#isUnread) await this.#responses.send();
   }
 
@@ -479,20 +476,20 @@ export class KafkaSession implements Session {
 
   /** Starts the request's appends, which copy its batches. */
   #produce(request: Request, lengthBytes: number): void {
-    this.#begin(lengthBytes);
+    this.#addInFlight(lengthBytes);
     const onHandled = this.#largeRequest.arrived();
     const handled = this.#handle(request)
       // With acks=0, closing the connection is the only way to report an error.
       .catch(this.#fail)
       .then(() => {
-        this.#done(lengthBytes);
+        this.#removeInFlight(lengthBytes);
         onHandled?.();
       });
     this.#client.guard.detach(handled);
   }
 
   #produceSingle(lengthBytes: number): void {
-    this.#begin(lengthBytes);
+    this.#addInFlight(lengthBytes);
     const { recordsEnd, recordsStart } = this.#single;
     const request = new SingleProduce(this.#single, lengthBytes, this.#singleParts);
     request.onHandled = this.#largeRequest.arrived();
@@ -505,7 +502,7 @@ export class KafkaSession implements Session {
     // An exception must close only this connection, not the others that wait for the same append.
     try {
       request.onHandled?.();
-      this.#done(request.requestBytes);
+      this.#removeInFlight(request.requestBytes);
       if (request.error !== null && this.#isLoggedOut) return this.finish();
       if (request.expectsResponse) this.#responses.ready(request, true);
       else if (request.error !== null) {
@@ -516,16 +513,16 @@ export class KafkaSession implements Session {
     }
   }
 
-  #begin(lengthBytes: number): void {
+  #addInFlight(lengthBytes: number): void {
     this.#inFlight++;
     this.#inFlightBytes += lengthBytes;
   }
 
-  #done(lengthBytes: number): void {
+  #removeInFlight(lengthBytes: number): void {
     this.#inFlight--;
     this.#inFlightBytes -= lengthBytes;
-    this.#oneDone?.resolve();
-    this.#oneDone = null;
+    this.#nextCompletion?.resolve();
+    this.#nextCompletion = null;
     if (this.#finishesWhenIdle) this.finishWhenIdle();
   }
 
@@ -551,7 +548,7 @@ export class KafkaSession implements Session {
       else if (!isProduce) releases.push(this.#admission.respond(lengthOf(parts)));
       if (isLookup) this.#client.connection.countLookup(lengthOf(parts));
       respond(parts, release);
-      if (isNeverDelayed) this.#client.letPass();
+      if (isNeverDelayed) this.#client.connection.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();
@@ -569,7 +566,7 @@ export class KafkaSession implements Session {
   ): Steps<readonly Uint8Array[]> {
     const parts = yield* encodeInSteps(header, response);
     if (schemaOf(header.api).isNeverDelayed) return parts;
-    const throttleTimeMs = this.#client.delayMs(lengthOf(parts));
+    const throttleTimeMs = this.#client.connection.delayMs(lengthOf(parts));
     if (throttleTimeMs === 0) return parts;
     return yield* encodeInSteps(header, { ...response, throttleTimeMs });
   }
@@ -609,9 +606,11 @@ export class KafkaSession implements Session {
     const { bufferedBytes, pendingBytes } = this.#reader;
     const isAtLimit = bufferedBytes >= READ_AHEAD_BYTES_MAX ||
       pendingBytes >= LARGE_REQUEST_BYTES_MIN;
-    if (this.#ahead !== null || isAtLimit) return;
-    this.#ahead = this.#client.connection.read(this.#reader.space());
-    this.#client.guard.detach(this.#ahead.then(this.#onReadAhead, () => this.#onReadAhead(null)));
+    if (this.#pendingRead !== null || isAtLimit) return;
+    this.#pendingRead = this.#client.connection.read(this.#reader.space());
+    this.#client.guard.detach(
+      this.#pendingRead.then(this.#onReadAhead, () => this.#onReadAhead(null)),
+    );
   }
 
   readonly #onReadAhead = (count: number | null): void => {
@@ -620,7 +619,7 @@ export class KafkaSession implements Session {
       this.#isInputClosed = true;
       return this.#wait?.cancel();
     }
-    this.#ahead = null;
+    this.#pendingRead = null;
     this.#reads++;
     this.#reader.filled(count);
     if (this.#wait !== null) this.#readAhead();

@@ -4,7 +4,8 @@
  * @module
  */
 
-import { PARTITION_STATE_BYTES } from "../mod.ts";
+import { getInt16 } from "../../../world/mod.ts";
+import { type Estimate, PARTITION_STATE_BYTES } from "../mod.ts";
 import type { ApiSchema } from "./codec/mod.ts";
 import { type ApiName, APIS } from "./frames.ts";
 
@@ -39,31 +40,17 @@ const PROPORTIONAL_APIS: readonly ApiName[] = [
   "SyncGroup",
   "TxnOffsetCommit",
 ];
-const PROPORTIONAL_KEYS: ReadonlySet<number> = new Set(
-  PROPORTIONAL_APIS.map((name) => APIS[name].key),
+const PROPORTIONAL: ReadonlySet<ApiSchema | undefined> = new Set(
+  PROPORTIONAL_APIS.map((name) => APIS[name]),
 );
 
-const NEVER_DELAYED_KEYS: ReadonlySet<number> = new Set(
-  Object.values<ApiSchema>(APIS).filter((api) => api.isNeverDelayed).map(({ key }) => key),
+const API_BY_KEY: ReadonlyMap<number, ApiSchema> = new Map(
+  Object.values(APIS).map((api) => [api.key, api]),
 );
 
-const LOOKUP_KEYS: ReadonlySet<number> = new Set(
-  Object.values<ApiSchema>(APIS).filter((api) => api.isLookup).map(({ key }) => key),
-);
-
-/** Whether a request's API has `isLookup`. */
-export function isLookupFrame(frame: Uint8Array): boolean {
-  return LOOKUP_KEYS.has(keyOf(frame));
-}
-
-/** Whether a request's API has `isNeverDelayed`. */
-export function isNeverDelayedFrame(frame: Uint8Array): boolean {
-  return NEVER_DELAYED_KEYS.has(keyOf(frame));
-}
-
-/** Whether a frame is a Produce request. Such a frame consists mostly of records, which aren't decoded into objects. */
-export function isProduceFrame(frame: Uint8Array): boolean {
-  return keyOf(frame) === APIS.Produce.key;
+/** Returns the API of the request that starts at `start`, or `undefined` if its key is unknown. */
+export function apiOf(bytes: Uint8Array, start = 0): ApiSchema | undefined {
+  return API_BY_KEY.get(getInt16(bytes, start));
 }
 
 /**
@@ -71,15 +58,8 @@ export function isProduceFrame(frame: Uint8Array): boolean {
  *
  * @param partitions Number of partitions in the cluster.
  */
-export function estimateOf(
-  frame: Uint8Array,
-  partitions: number,
-): { bytes: number; mayGrow: boolean } {
-  const mayGrow = !PROPORTIONAL_KEYS.has(keyOf(frame));
+export function estimateOf(frame: Uint8Array, partitions: number): Estimate {
+  const mayGrow = !PROPORTIONAL.has(apiOf(frame));
   const clusterBytes = mayGrow ? PARTITION_STATE_BYTES * partitions : 0;
   return { bytes: STATE_BYTES_PER_BYTE * frame.length + clusterBytes, mayGrow };
-}
-
-function keyOf(frame: Uint8Array): number {
-  return frame[0]! << 8 | frame[1]!;
 }

@@ -97,55 +97,36 @@ export class ResponseSender {
     if (this.#isDiscarded) return response.release();
     response.isReady = true;
     this.#readyBytes += response.lengthBytes;
-    this.#send(isPrompt);
-  }
-
-  /** Resolves when all responses that can be sent now are written, or the connection is closed. */
-  send(): Promise<void> {
-    return this.#send(false);
+    this.send(isPrompt);
   }
 
   /**
+   * Resolves when all responses that can be sent now are written, or the connection is closed.
+   *
    * Coalesces the responses that become ready in the same event loop turn. librdkafka relies on this: it sends two
    * Metadata requests on connect and disconnects after the first response, so it would lose a later second one. Produce
    * responses become ready simultaneously if their batches were committed together.
    */
-  #send(isPrompt: boolean): Promise<void> {
-    if (this.#sending !== null) return this.#sending;
-    const begin = isPrompt ? DONE : nextTurn(this.#clock);
-    return this.#sending = begin.then(this.#sendReady).catch(this.#onFailed);
+  send(isPrompt = false): Promise<void> {
+    return this.#sending ??= this.#sendReady(isPrompt ? DONE : nextTurn(this.#clock));
   }
 
-  readonly #sendReady = (): Promise<void> | undefined => {
-    if (this.#isReady) return this.#sendOnce().then(this.#sendOthers);
-    this.#sending = null;
-    return undefined;
-  };
-
-  /** Runs after the first write. Usually no further response is ready. */
-  readonly #sendOthers = (): Promise<void> | undefined => {
-    this.#releaseWritten();
-    if (this.#isReady) return this.#sendRest();
-    this.#sending = null;
-    return undefined;
-  };
-
-  async #sendRest(): Promise<void> {
-    while (this.#isReady) {
-      await this.#sendOnce();
+  async #sendReady(start: Promise<void>): Promise<void> {
+    try {
+      await start;
+      while (this.#isReady) {
+        await this.#sendOnce();
+        this.#releaseWritten();
+      }
+    } catch (error) {
+      this.failure = error;
       this.#releaseWritten();
+      this.#connection.close(); // also ends the session's next read
+    } finally {
+      // Don't await between the last queue check and this reset. A response that became ready would never be sent.
+      this.#sending = null;
     }
-    // Don't await between the last queue check and this reset. A response that became ready would never be sent.
-    this.#sending = null;
   }
-
-  /** Closes the connection after a failed write, which also ends the session's next read. */
-  readonly #onFailed = (error: unknown): void => {
-    this.failure = error;
-    this.#releaseWritten();
-    this.#sending = null;
-    this.#connection.close();
-  };
 
   get #isReady(): boolean {
     return this.#responses.length > 0 && this.#responses[0]!.isReady;

@@ -27,17 +27,16 @@ import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import type { SharedReports } from "../../reports/mod.ts";
 import {
+  type AcceptedClient,
   type BufferBudget,
   type ClientConnection,
   LargeRequest,
   RetainedBuffer,
   type Session,
-  type SessionBudgets,
 } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 import { logIn } from "./login.ts";
-import type { PutParser } from "./put_parser.ts";
-import { PutFastPath } from "./put_fast_path.ts";
+import { PutFastPath, type PutFastPathParts } from "./put_fast_path.ts";
 import { parseTopicSettings } from "./settings_text.ts";
 import { ValueAppends } from "./value_appends.ts";
 
@@ -50,7 +49,7 @@ const CONSUME_BYTES = READ_BYTES_MAX + RESPONSE_BYTES_MAX;
 /** Estimated CPU time of a command that neither appends nor reads records, in milliseconds. */
 const COMMAND_MS = 0.25;
 /** Maximum number of `GET`s in a batch that needs no reservation. */
-const SMALL_CONSUME_ENTRIES = 16;
+const SMALL_GETS_MAX = 16;
 /**
  * A `PING` is a handshake if it is the first request and arrives within this time, in milliseconds. A later one is a
  * health check, which clients send after 5 idle seconds (client/dispatcher.ts).
@@ -62,6 +61,12 @@ const DISCARD_IDLE_MS = 500;
 /** Maximum time to discard input, in milliseconds. */
 const DISCARD_MS_MAX = 30_000;
 
+/** Dependencies of {@link ClientSession}. */
+export type TextSessionOptions =
+  & Pick<AcceptedClient, "acceptedMs" | "access" | "budgets" | "clock">
+  & Pick<PutFastPathParts, "number" | "puts">
+  & { maxFrameBytes: number; topics: TopicNames };
+
 /** Owns the state of one text connection. The client listener calls `run`, which returns when the connection closes. */
 export class ClientSession implements Session {
   readonly #connection: ClientConnection;
@@ -70,7 +75,6 @@ export class ClientSession implements Session {
   readonly #retained: RetainedBuffer;
   readonly #responseBudget: BufferBudget;
   readonly #largeRequest: LargeRequest;
-  readonly #maxFrameBytes: number;
   readonly #clock: Clock;
   readonly #turns: Scheduler;
   readonly #reports: SharedReports;
@@ -94,21 +98,7 @@ export class ClientSession implements Session {
   /** Whether the client started with `PING`. Such a client handles `unavailable` by switching to another node. */
   #supportsUnavailable = false;
 
-  constructor(
-    connection: ClientConnection,
-    options: {
-      access: Access;
-      maxFrameBytes: number;
-      budgets: SessionBudgets;
-      topics: TopicNames;
-      puts: PutParser;
-      /** A per-connection sequence number, which spreads connections across partitions. */
-      number: number;
-      clock: Clock;
-      acceptedMs: number;
-      awaitQuota: () => Promise<void>;
-    },
-  ) {
+  constructor(connection: ClientConnection, options: TextSessionOptions) {
     this.#connection = connection;
     this.#access = options.access;
     const { maxFrameBytes, budgets } = options;
@@ -118,12 +108,11 @@ export class ClientSession implements Session {
     this.#reports = budgets.reports;
     this.#topics = options.topics;
     this.#responseBudget = budgets.responses;
-    this.#largeRequest = new LargeRequest(budgets, { awaitQuota: options.awaitQuota, connection });
+    this.#largeRequest = new LargeRequest({ budgets, connection });
     const retained = this.#retained = new RetainedBuffer(budgets.reads);
     const mayRetain = (bytes: number) => retained.mayRetain(bytes);
     this.#reader = new FrameReader({ maxFrameBytes, mayRetain });
     this.#number = options.number;
-    this.#maxFrameBytes = maxFrameBytes;
     this.#fastPath = new PutFastPath({ ...options, connection });
   }
 
@@ -152,11 +141,11 @@ export class ClientSession implements Session {
 
   /** Stops reading, completes the in-flight requests, and closes the connection. */
   finish(): void {
-    this.#readNoMore();
+    this.#stopReading();
     if (!this.#isServing && !this.#fastPath.isServing) this.#connection.close();
   }
 
-  #readNoMore(): void {
+  #stopReading(): void {
     this.#isFinishing = true;
     this.#fastPath.stop();
   }
@@ -180,7 +169,7 @@ export class ClientSession implements Session {
   end(reason: string): void {
     const isInFlight = this.#isServing || this.#fastPath.isServing;
     if (this.#isFinishing || isInFlight) return this.#connection.close();
-    this.#readNoMore();
+    this.#stopReading();
     const last = new ResponseWriter();
     last.error(reason);
     this.#connection.end(last.bytes);
@@ -230,7 +219,7 @@ export class ClientSession implements Session {
 
   #tooLargeMessage(): string {
     return `a frame of ${this.#reader.announcedBytes} bytes exceeds the limit of ` +
-      `${this.#maxFrameBytes}: closing the connection`;
+      `${this.#reader.maxFrameBytes}: closing the connection`;
   }
 
   /** Rejects a frame without reading it. The remaining input cannot be parsed after that. */
@@ -288,7 +277,8 @@ export class ClientSession implements Session {
 
   /** A separate method, because a closure in `#addToBatch` would allocate a context on every call. */
   async #addToNextBatch(topic: string): Promise<void> {
-    await this.#flushAndYield();
+    await this.#flushBatches();
+    await this.#maybeYield();
     await this.#addToBatch(topic);
   }
 
@@ -365,7 +355,7 @@ export class ClientSession implements Session {
 
   /** Writes a status report. Concurrent requests share one report, which is serialized once. */
   async #report(report: NodeMetrics | TopicState): Promise<void> {
-    this.#writer.json(await this.#reports.ask(report, () => JSON.stringify(report)));
+    this.#writer.json(await this.#reports.request(report, () => JSON.stringify(report)));
   }
 
   /**
@@ -373,8 +363,7 @@ export class ClientSession implements Session {
    * requests that need no I/O never yield on their own.
    */
   async #maybeYield(): Promise<void> {
-    const limited = this.#limitResponses();
-    if (limited !== undefined) await limited;
+    if (this.#writer.lengthBytes > RESPONSE_BYTES_MAX) await this.#send();
     if (!this.#turns.isTimeUp) return;
     const isShort = this.#reader.bufferedBytes === 0 &&
       this.#writer.lengthBytes <= REUSED_BUFFER_BYTES_MAX;
@@ -385,11 +374,6 @@ export class ClientSession implements Session {
   async #send(): Promise<void> {
     if (this.#writer.lengthBytes > 0) await this.#connection.write(this.#writer.bytes);
     this.#writer.clear(REUSED_BUFFER_BYTES_MAX);
-  }
-
-  /** Flushes the responses if they exceed `RESPONSE_BYTES_MAX`. */
-  #limitResponses(): Promise<void> | undefined {
-    return this.#writer.lengthBytes > RESPONSE_BYTES_MAX ? this.#send() : undefined;
   }
 
   #payload(): Uint8Array {
@@ -406,15 +390,10 @@ export class ClientSession implements Session {
     return this.#handleGets(topic, count);
   }
 
-  async #flushAndYield(): Promise<void> {
-    await this.#flushBatches();
-    await this.#maybeYield();
-  }
-
   async #handleGets(topic: string, count: number): Promise<void> {
     const budget = this.#responseBudget;
-    const isGranted = count > SMALL_CONSUME_ENTRIES && budget.take(CONSUME_BYTES);
-    const countMax = isGranted ? count : SMALL_CONSUME_ENTRIES;
+    const isGranted = count > SMALL_GETS_MAX && budget.take(CONSUME_BYTES);
+    const countMax = isGranted ? count : SMALL_GETS_MAX;
     try {
       for (let left = count; left > 0;) {
         left -= await this.#consume(topic, { count: Math.min(left, countMax), left });

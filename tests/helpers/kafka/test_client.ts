@@ -48,7 +48,7 @@ export class TestClient extends KafkaConnection {
     this.#own = own;
     const clock = new RealClock();
     this.session = new KafkaSession({
-      connection: new ClientConnection(served),
+      connection: Object.assign(new ClientConnection(served), { delayMs, letPass }),
       listener: 0,
       guard: testGuard(clock),
       acceptedMs: clock.nowMs(),
@@ -56,9 +56,6 @@ export class TestClient extends KafkaConnection {
       budgets: testBudgets(clock, { responses: new BufferBudget(1e7), ...budgets }),
       access,
       openAccess: () => access,
-      awaitQuota: () => Promise.resolve(),
-      delayMs,
-      letPass,
     }, {
       crc32c: crc32cByTables,
       maxFrameBytes,

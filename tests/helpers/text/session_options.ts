@@ -26,7 +26,6 @@ export function sessionOptions(
   return {
     access: testAccess(broker),
     openAccess: () => testAccess(broker),
-    awaitQuota: () => Promise.resolve(),
     maxFrameBytes,
     number: 0,
     budgets: testBudgets(clock, budgets),

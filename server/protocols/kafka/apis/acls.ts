@@ -25,7 +25,7 @@ import type { Decoded, Encodable } from "../codec/mod.ts";
 import {
   api,
   type Call,
-  KafkaError,
+  invalidRequest,
   NO_ERROR,
   OPERATIONS_UNKNOWN,
   outcomeOf,
@@ -96,7 +96,7 @@ interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof FOUND>>
 }
 
 /** Creates ACLs. All versions have the same fields. */
-export const createAcls = api({
+export const CreateAcls = api({
   key: 30,
   versions: [1, 3],
   flexible: 2,
@@ -116,7 +116,7 @@ export const createAcls = api({
 });
 
 /** Lists ACLs. All versions have the same fields. */
-export const describeAcls = api({
+export const DescribeAcls = api({
   key: 29,
   versions: [1, 3],
   flexible: 2,
@@ -137,7 +137,7 @@ export const describeAcls = api({
   }));
 
 /** Deletes ACLs. All versions have the same fields. */
-export const deleteAcls = api({
+export const DeleteAcls = api({
   key: 31,
   versions: [1, 3],
   flexible: 2,
@@ -275,10 +275,6 @@ function isPatternFound(
 
 function keyOf<K extends string>(codes: Readonly<Record<K, number>>, code: number): K | null {
   return (Object.keys(codes) as K[]).find((key) => codes[key] === code) ?? null;
-}
-
-function invalidRequest(message: string): KafkaError {
-  return new KafkaError("INVALID_REQUEST", message);
 }
 
 /** Kafka's operations for each resource type, with the Walrus operation that each requires. */

@@ -7,7 +7,7 @@
 import { api, transactionCodeOf } from "./api.ts";
 
 /** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. */
-export const addOffsetsToTxn = api({
+export const AddOffsetsToTxn = api({
   key: 25,
   versions: [0, 4],
   flexible: 3,

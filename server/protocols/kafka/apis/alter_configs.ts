@@ -29,6 +29,11 @@ const CONFIG_CHANGE = {
   value: { type: "string", nullable: 0 },
 } as const;
 type ConfigChange = Decoded<typeof CONFIG_CHANGE>;
+const CHANGED_RESOURCE = {
+  resourceType: "int8",
+  resourceName: "string",
+  configs: [CONFIG_CHANGE],
+} as const;
 
 const RESPONSE = {
   throttleTimeMs: { type: "int32", default: 0 },
@@ -40,7 +45,7 @@ const RESPONSE = {
 } as const;
 
 /** Replaces all settings, resetting omitted ones to their defaults. All versions have the same fields. */
-export const alterConfigs = api({
+export const AlterConfigs = api({
   key: 33,
   versions: [0, 2],
   flexible: 2,
@@ -73,12 +78,12 @@ export const alterConfigs = api({
 });
 
 /** Changes individual settings. All versions have the same fields. */
-export const incrementalAlterConfigs = api({
+export const IncrementalAlterConfigs = api({
   key: 44,
   versions: [0, 1],
   flexible: 1,
   request: {
-    resources: [{ resourceType: "int8", resourceName: "string", configs: [CONFIG_CHANGE] }],
+    resources: [CHANGED_RESOURCE],
     validateOnly: "bool",
   },
   response: RESPONSE,
@@ -86,14 +91,8 @@ export const incrementalAlterConfigs = api({
   { responses: await changeAll(resources, validateOnly, call) }
 ));
 
-interface Resource {
-  readonly resourceType: number;
-  readonly resourceName: string;
-  readonly configs: readonly ConfigChange[];
-}
-
 function changeAll(
-  resources: readonly Resource[],
+  resources: readonly Decoded<typeof CHANGED_RESOURCE>[],
   validateOnly: boolean,
   { broker, budgets }: Call,
 ) {

@@ -22,6 +22,7 @@ export {
   codeOf,
   type ErrorFields,
   errorFields,
+  invalidRequest,
   KafkaError,
   NO_ERROR,
   outcomeOf,

@@ -14,7 +14,7 @@ const FEATURES = [
 ];
 
 /** Version 1: throttle time. 3: client software name, and features. */
-export const apiVersions = api({
+export const ApiVersions = api({
   key: 18,
   versions: [0, 4],
   flexible: 3,

@@ -6,7 +6,7 @@
 
 import type { Quota } from "../../../common/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
-import { api, KafkaError, outcomeOf, RESULT } from "./api.ts";
+import { api, invalidRequest, outcomeOf, RESULT } from "./api.ts";
 
 /** Fields of an error response that differ from their defaults. */
 const ON_ERROR = { entries: null };
@@ -24,7 +24,7 @@ const MATCH = { name: 0, default: 1, any: 2 } as const;
 const ENTITY = [{ entityType: "string", entityName: { type: "string", nullable: 0 } }] as const;
 
 /** Lists user quotas. All versions have the same fields. */
-export const describeClientQuotas = api({
+export const DescribeClientQuotas = api({
   key: 48,
   versions: [0, 1],
   flexible: 1,
@@ -70,7 +70,7 @@ export const describeClientQuotas = api({
 }));
 
 /** Changes user quotas. All versions have the same fields. */
-export const alterClientQuotas = api({
+export const AlterClientQuotas = api({
   key: 49,
   versions: [0, 1],
   flexible: 1,
@@ -122,8 +122,4 @@ function changeOf(
   // Kafka uses Long.MAX_VALUE for an unlimited quota.
   const isNone = remove || value >= Number.MAX_SAFE_INTEGER;
   return [field, isNone ? null : Math.round(value)];
-}
-
-function invalidRequest(message: string): KafkaError {
-  return new KafkaError("INVALID_REQUEST", message);
 }

@@ -20,7 +20,7 @@ export const ASSIGNMENT = {
 } as const;
 
 /** Version 1: member types. */
-export const consumerGroupDescribe = api({
+export const ConsumerGroupDescribe = api({
   key: 69,
   versions: [0, 1],
   flexible: 0,

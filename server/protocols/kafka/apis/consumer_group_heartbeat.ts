@@ -10,8 +10,19 @@ import { api, outcomeOf } from "./api.ts";
 
 const TOPIC_PARTITIONS = [{ topicId: "uuid", partitions: ["int32"] }] as const;
 
+/** The heartbeat response of consumer groups and share groups. */
+export const HEARTBEAT_RESPONSE = {
+  throttleTimeMs: { type: "int32", default: 0 },
+  errorCode: "int16",
+  errorMessage: { type: "string", nullable: 0, default: null },
+  memberId: { type: "string", nullable: 0, default: null },
+  memberEpoch: { type: "int32", default: 0 },
+  heartbeatIntervalMs: { type: "int32", default: 0 },
+  assignment: { type: { topicPartitions: TOPIC_PARTITIONS }, nullable: 0, default: null },
+} as const;
+
 /** Version 1: regex subscriptions. */
-export const consumerGroupHeartbeat = api({
+export const ConsumerGroupHeartbeat = api({
   key: 68,
   versions: [0, 1],
   flexible: 0,
@@ -28,15 +39,7 @@ export const consumerGroupHeartbeat = api({
     serverAssignor: { type: "string", nullable: 0, default: null },
     topicPartitions: { type: TOPIC_PARTITIONS, nullable: 0, default: null },
   },
-  response: {
-    throttleTimeMs: { type: "int32", default: 0 },
-    errorCode: "int16",
-    errorMessage: { type: "string", nullable: 0, default: null },
-    memberId: { type: "string", nullable: 0, default: null },
-    memberEpoch: { type: "int32", default: 0 },
-    heartbeatIntervalMs: { type: "int32", default: 0 },
-    assignment: { type: { topicPartitions: TOPIC_PARTITIONS }, nullable: 0, default: null },
-  },
+  response: HEARTBEAT_RESPONSE,
 }, (request, { broker, client }) =>
   outcomeOf(async () => {
     const { groupId, memberEpoch: epoch, rebalanceTimeoutMs, topicPartitions } = request;

@@ -9,7 +9,7 @@ import { api, type Call, mapAll, outcomeOf } from "./api.ts";
 import { invalidAssignmentError, validateAssignments } from "./create_topics.ts";
 
 /** All versions have the same fields. */
-export const createPartitions = api({
+export const CreatePartitions = api({
   key: 37,
   versions: [0, 3],
   flexible: 2,

@@ -8,7 +8,16 @@ import type { TopicDescription } from "../../../broker/mod.ts";
 import { parseSettings } from "../../../common/mod.ts";
 import { type Assignments, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
-import { api, type Call, KafkaError, mapAll, optional, outcomeOf, RESULT } from "./api.ts";
+import {
+  api,
+  type Call,
+  invalidRequest,
+  KafkaError,
+  mapAll,
+  optional,
+  outcomeOf,
+  RESULT,
+} from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
 import { configEntryOf, topicConfigs } from "./describe_configs.ts";
 
@@ -24,7 +33,7 @@ const NEW_TOPIC = {
 } as const;
 
 /** Version 4: default partition count and replication factor. 5: configs in the response. 7: topic id. */
-export const createTopics = api({
+export const CreateTopics = api({
   key: 19,
   versions: [2, 7],
   flexible: 5,
@@ -56,14 +65,14 @@ export const createTopics = api({
     name,
     ...await outcomeOf(async () => {
       if (other !== undefined) {
-        throw new KafkaError("INVALID_REQUEST", `duplicate topic ${name} in the request`);
+        throw invalidRequest(`duplicate topic ${name} in the request`);
       }
-      const made = await create(topic!, { validateOnly, call });
+      const created = await create(topic!, { validateOnly, call });
       return {
-        topicId: made.topicId,
-        numPartitions: made.partitions.length,
-        replicationFactor: made.replicationFactor,
-        configs: topicConfigs(call.broker, made).map(configEntryOf),
+        topicId: created.topicId,
+        numPartitions: created.partitions.length,
+        replicationFactor: created.replicationFactor,
+        configs: topicConfigs(call.broker, created).map(configEntryOf),
       };
     }),
   }));

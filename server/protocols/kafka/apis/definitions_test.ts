@@ -4,38 +4,38 @@ import { type ApiName, APIS } from "../frames.ts";
 
 const KAFKA_VERSION = "4.4.0";
 const CACHE = new URL("../../../../.cache/", import.meta.url).pathname;
-const FOLDER = `${CACHE}kafka-definitions-${KAFKA_VERSION}`;
+const DEFINITIONS = `${CACHE}kafka-definitions-${KAFKA_VERSION}`;
 
 /** Downloads and caches the message definitions from Kafka's Maven artifact. Returns the failure reason, or null. */
 async function fetchDefinitions(): Promise<string | null> {
   if (await hasDefinitions()) return null;
   await Deno.mkdir(CACHE, { recursive: true });
   // The directory is renamed once it is complete. Maven also leaves a file in its working directory.
-  const folder = await Deno.makeTempDir({ dir: CACHE });
+  const directory = await Deno.makeTempDir({ dir: CACHE });
   const args = [
     "-q",
     "-B",
     "dependency:unpack",
     `-Dartifact=org.apache.kafka:kafka-clients:${KAFKA_VERSION}`,
     "-Dmdep.unpack.includes=common/message/*.json",
-    `-DoutputDirectory=${folder}`,
+    `-DoutputDirectory=${directory}`,
   ];
   try {
-    const { success } = await new Deno.Command("mvn", { args, cwd: folder }).output();
+    const { success } = await new Deno.Command("mvn", { args, cwd: directory }).output();
     if (!success) return "Maven can't fetch Kafka's definitions";
-    await Deno.rename(folder, FOLDER);
+    await Deno.rename(directory, DEFINITIONS);
     return null;
   } catch (error) {
     if (await hasDefinitions()) return null; // a concurrent test run downloaded them first
     if (error instanceof Deno.errors.NotFound) return "Maven is not installed";
     throw error;
   } finally {
-    await Deno.remove(folder, { recursive: true }).catch(() => {});
+    await Deno.remove(directory, { recursive: true }).catch(() => {});
   }
 }
 
 async function hasDefinitions(): Promise<boolean> {
-  return await Deno.stat(FOLDER).then(() => true, () => false);
+  return await Deno.stat(DEFINITIONS).then(() => true, () => false);
 }
 
 /** One field in one version, normalized so that both definitions can be compared. */
@@ -67,7 +67,7 @@ interface DefinedField {
 }
 
 async function readDefinition(name: string): Promise<Definition> {
-  const text = await Deno.readTextFile(`${FOLDER}/common/message/${name}.json`);
+  const text = await Deno.readTextFile(`${DEFINITIONS}/common/message/${name}.json`);
   return JSON.parse(text.replaceAll(/^\s*\/\/.*$/gm, ""));
 }
 

@@ -9,7 +9,7 @@ import { GroupError } from "../../../features/groups/mod.ts";
 import { api, mapAll, outcomeOf } from "./api.ts";
 
 /** All versions have the same fields. */
-export const deleteGroups = api({
+export const DeleteGroups = api({
   key: 42,
   versions: [0, 2],
   flexible: 2,

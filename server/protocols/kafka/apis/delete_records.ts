@@ -14,7 +14,7 @@ const ON_ERROR = { lowWatermark: -1 };
 const ALL = -1;
 
 /** All versions have the same fields. */
-export const deleteRecords = api({
+export const DeleteRecords = api({
   key: 21,
   versions: [0, 2],
   flexible: 2,

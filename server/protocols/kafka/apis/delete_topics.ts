@@ -4,11 +4,11 @@
  * @module
  */
 
-import { api, KafkaError, mapAll, optional, outcomeOf } from "./api.ts";
+import { api, invalidRequest, KafkaError, mapAll, optional, outcomeOf } from "./api.ts";
 import { findTopicById, hasId, NO_TOPIC_ID } from "./names.ts";
 
 /** Version 5: error messages. 6: topic ids. */
-export const deleteTopics = api({
+export const DeleteTopics = api({
   key: 20,
   versions: [1, 6],
   flexible: 4,
@@ -38,18 +38,18 @@ export const deleteTopics = api({
       const { name, topicId } = requested;
       const isById = hasId(requested);
       if (isById && name) {
-        throw new KafkaError("INVALID_REQUEST", `specify topic ${name} by name or id, not both`);
+        throw invalidRequest(`specify topic ${name} by name or id, not both`);
       }
-      const known = isById
+      const found = isById
         ? await findTopicById(broker, topicId)
         : await broker.describeTopic(name ?? "");
-      if (known === null) {
+      if (found === null) {
         const code = isById ? "UNKNOWN_TOPIC_ID" : "UNKNOWN_TOPIC_OR_PARTITION";
         throw new KafkaError(code, `topic ${isById ? topicId : name} not found`);
       }
       // ⛔ Don't pass the id for a deletion by name. The local id may be stale, and belong to an earlier topic.
-      await broker.deleteTopic(known.name, isById ? topicId : null);
-      return { name: known.name, topicId: known.topicId };
+      await broker.deleteTopic(found.name, isById ? topicId : null);
+      return { name: found.name, topicId: found.topicId };
     }),
   }));
   return { responses };

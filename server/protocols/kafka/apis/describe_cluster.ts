@@ -12,7 +12,7 @@ import { clusterFields } from "./metadata.ts";
 const BROKERS = 1;
 
 /** Version 1: endpoint type. */
-export const describeCluster = api({
+export const DescribeCluster = api({
   key: 60,
   versions: [0, 1],
   flexible: 0,

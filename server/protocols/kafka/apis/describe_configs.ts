@@ -8,7 +8,15 @@ import { ALL_NODES, type Broker, type TopicDescription } from "../../../broker/m
 import { type DescribedSetting, describeSettings, UnknownTopicError } from "../../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
-import { api, type Call, KafkaError, mapDistinct, outcomeOf, RESULT } from "./api.ts";
+import {
+  api,
+  type Call,
+  invalidRequest,
+  type KafkaError,
+  mapDistinct,
+  outcomeOf,
+  RESULT,
+} from "./api.ts";
 import { findTopic } from "./names.ts";
 
 /** Kafka's config resource types. */
@@ -20,7 +28,7 @@ const CONFIG_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as co
 const CONFIG_SOURCE = { topic: 1, node: 2, cluster: 3, static: 4, default: 5, group: 8 } as const;
 
 /** Version 3: types and documentation. */
-export const describeConfigs = api({
+export const DescribeConfigs = api({
   key: 32,
   versions: [1, 4],
   flexible: 4,
@@ -109,14 +117,14 @@ export function topicConfigs(broker: Broker, topic: TopicDescription): Described
 
 /** Returns the error for an unsupported resource type. */
 export function unknownResource(type: number): KafkaError {
-  return new KafkaError("INVALID_REQUEST", `unsupported config resource type ${type}`);
+  return invalidRequest(`unsupported config resource type ${type}`);
 }
 
 /** Parses a broker resource name. An empty name selects all nodes. */
 export function nodeOf(name: string): number {
   if (name === "") return ALL_NODES;
   if (/^[1-9]\d{0,9}$/.test(name)) return Number(name);
-  throw new KafkaError("INVALID_REQUEST", `invalid broker id "${name}"`);
+  throw invalidRequest(`invalid broker id "${name}"`);
 }
 
 /** Returns the config entry fields that DescribeConfigs and CreateTopics share. */

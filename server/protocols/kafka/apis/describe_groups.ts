@@ -25,7 +25,7 @@ export const GROUP_STATES: Readonly<Record<GroupState, string>> = {
 };
 
 /** Version 1: throttle time. 3: authorized operations. 4: static membership. */
-export const describeGroups = api({
+export const DescribeGroups = api({
   key: 15,
   versions: [0, 5],
   flexible: 5,

@@ -12,7 +12,7 @@ import { kafkaTopicName } from "./names.ts";
 const LOG_DIR = "data";
 
 /** Version 3: top-level error code. 4: total and usable bytes, which are reported as unknown. */
-export const describeLogDirs = api({
+export const DescribeLogDirs = api({
   key: 35,
   versions: [1, 4],
   flexible: 2,

@@ -11,7 +11,7 @@ import { isInternalTopic, partitionOf } from "./names.ts";
 import { eachPartitionOnce } from "./offset_fetch.ts";
 
 /** Only version 0 exists. */
-export const describeProducers = api({
+export const DescribeProducers = api({
   key: 61,
   versions: [0, 0],
   flexible: 0,

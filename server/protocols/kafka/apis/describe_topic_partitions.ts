@@ -19,7 +19,7 @@ const CURSOR = {
 const NODES = { type: ["int32"], nullable: 0, default: null } as const;
 
 /** An empty topic list selects all topics. */
-export const describeTopicPartitions = api({
+export const DescribeTopicPartitions = api({
   key: 75,
   versions: [0, 0],
   flexible: 0,

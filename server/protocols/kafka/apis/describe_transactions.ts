@@ -19,7 +19,7 @@ export const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
 };
 
 /** Only version 0 exists. */
-export const describeTransactions = api({
+export const DescribeTransactions = api({
   key: 65,
   versions: [0, 0],
   flexible: 0,

@@ -8,7 +8,7 @@
 import { api, ERROR_CODES, transactionCodeOf } from "./api.ts";
 
 /** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. 5: KIP-890, which bumps the epoch for each transaction. */
-export const endTxn = api({
+export const EndTxn = api({
   key: 26,
   versions: [0, 5],
   flexible: 3,

@@ -149,6 +149,11 @@ export class KafkaError extends Error {
   }
 }
 
+/** Returns an INVALID_REQUEST error. */
+export function invalidRequest(message: string): KafkaError {
+  return new KafkaError("INVALID_REQUEST", message);
+}
+
 /** The error code and message of a response. */
 export interface ErrorFields {
   readonly errorCode: number;

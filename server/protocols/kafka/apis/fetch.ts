@@ -137,7 +137,7 @@ type PartitionResult = TopicResult["partitions"][number];
  * Responds when `minBytes` are available, the wait times out, or a partition has an error. A request without partitions
  * returns immediately, because the Java client sends one to close its fetch session and blocks on it in `close()`.
  */
-export const fetchMessages = api(FETCH, async (request, call) => {
+export const Fetch = api(FETCH, async (request, call) => {
   const sessionError = errorOfSession(request);
   if (sessionError !== ERROR_CODES.NONE) return { errorCode: sessionError, responses: [] };
   // One leadership check covers all partitions and rounds. It usually completes during the long poll.

@@ -8,7 +8,7 @@ import { BufferBudget, LargeMessages } from "../../mod.ts";
 import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols/mod.ts";
 import type { RequestOf } from "../frames.ts";
 import type { Call } from "./api.ts";
-import { fetchMessages } from "./fetch.ts";
+import { Fetch } from "./fetch.ts";
 import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
 
 const BUFFER_BYTES = 1_400_000;
@@ -53,7 +53,7 @@ async function response(
   const partitions = [{ ...place, partitionMaxBytes: maxBytes }];
   const limits = { maxBytes, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1 };
   const request = { ...limits, topics: [{ topic: "t", partitions }] };
-  const { responses } = (await fetchMessages.handle(
+  const { responses } = (await Fetch.handle(
     fake<RequestOf<"Fetch">>(request),
     call,
   ))!;
@@ -119,6 +119,6 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     { topic: "t", partitions: Array(50).fill(place) },
   ];
   const request = { maxBytes: 1, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, rackId: "a", topics };
-  await fetchMessages.handle(fake<RequestOf<"Fetch">>(request), call);
+  await Fetch.handle(fake<RequestOf<"Fetch">>(request), call);
   assert.deepEqual(steps, [16, 32, 48]);
 });

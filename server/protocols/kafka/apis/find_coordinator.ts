@@ -12,7 +12,7 @@ const GROUP = 0;
 const TRANSACTION = 1;
 
 /** Version 1: key type and throttle time. 4: multiple keys. */
-export const findCoordinator = api({
+export const FindCoordinator = api({
   key: 10,
   versions: [0, 4],
   flexible: 3,

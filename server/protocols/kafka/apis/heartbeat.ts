@@ -7,7 +7,7 @@
 import { api, outcomeOf } from "./api.ts";
 
 /** Version 1: throttle time. 3: static membership. */
-export const heartbeat = api({
+export const Heartbeat = api({
   key: 12,
   versions: [0, 4],
   flexible: 4,

@@ -10,7 +10,7 @@ import { api, ERROR_CODES, outcomeOf, transactionCodeOf } from "./api.ts";
 const ON_ERROR = { producerEpoch: -1 };
 
 /** Version 3: epoch bump for an existing producer id. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
-export const initProducerId = api({
+export const InitProducerId = api({
   key: 22,
   versions: [0, 5],
   flexible: 2,
@@ -36,9 +36,9 @@ export const initProducerId = api({
     return { errorCode: ERROR_CODES.INVALID_REQUEST, producerEpoch: -1 };
   }
   // A new @platformatic/kafka producer sends 0 instead of -1. Id 0 is never allocated.
-  const known = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
+  const current = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
   try {
-    const assigned = await broker.transactions.init(transactionalId, { timeoutMs, known });
+    const assigned = await broker.transactions.init(transactionalId, { timeoutMs, known: current });
     return {
       errorCode: ERROR_CODES.NONE,
       producerId: assigned.producerId,

@@ -11,7 +11,7 @@ import { api, codeOf, ERROR_CODES } from "./api.ts";
  * Version 1: rebalance timeout. 2: throttle time. 4: MEMBER_ID_REQUIRED for new members. 5: static membership.
  * 7: protocol type in the response. 8: reason. 9: the leader may skip the assignment.
  */
-export const joinGroup = api({
+export const JoinGroup = api({
   key: 11,
   versions: [0, 9],
   flexible: 6,

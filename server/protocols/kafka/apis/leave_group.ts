@@ -7,7 +7,7 @@
 import { api, codeOf, ERROR_CODES, optional, outcomeOf } from "./api.ts";
 
 /** Version 1: throttle time. 3: multiple members and static membership. 5: reason. */
-export const leaveGroup = api({
+export const LeaveGroup = api({
   key: 13,
   versions: [0, 5],
   flexible: 4,

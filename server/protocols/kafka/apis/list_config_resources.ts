@@ -11,7 +11,7 @@ import { RESOURCE } from "./describe_configs.ts";
 const CLIENT_METRICS = 16;
 
 /** Version 0 lists only client metrics. 1: any resource types, where an empty list selects all. */
-export const listConfigResources = api({
+export const ListConfigResources = api({
   key: 74,
   versions: [0, 1],
   flexible: 0,

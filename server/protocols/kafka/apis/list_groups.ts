@@ -8,7 +8,7 @@ import { api, outcomeOf } from "./api.ts";
 import { GROUP_STATES } from "./describe_groups.ts";
 
 /** Version 1: throttle time. 4: group states and a state filter. 5: group types and a type filter. */
-export const listGroups = api({
+export const ListGroups = api({
   key: 16,
   versions: [0, 5],
   flexible: 3,

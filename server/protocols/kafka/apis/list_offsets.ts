@@ -19,7 +19,7 @@ const LATEST_TIERED = -5;
  * Version 2: isolation level and throttle time. 4: leader epochs. 7: max timestamp. 8: earliest local offset. 9: latest
  * tiered offset.
  */
-export const listOffsets = api({
+export const ListOffsets = api({
   key: 2,
   versions: [1, 9],
   flexible: 6,

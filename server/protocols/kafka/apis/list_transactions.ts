@@ -12,7 +12,7 @@ import { STATE_NAMES } from "./describe_transactions.ts";
 const OTHER_STATES = ["Dead", "PrepareEpochFence"];
 
 /** Version 1: duration filter. 2: transactional id pattern. */
-export const listTransactions = api({
+export const ListTransactions = api({
   key: 66,
   versions: [0, 2],
   flexible: 0,
@@ -47,9 +47,9 @@ export const listTransactions = api({
         (regex === null || regex.matches(transactionalId));
       return Promise.resolve(matches ? [{ transactionalId, producerId, transactionState }] : []);
     }, 1);
-    const known = [...Object.values(STATE_NAMES), ...OTHER_STATES];
+    const validStates = [...Object.values(STATE_NAMES), ...OTHER_STATES];
     return {
-      unknownStateFilters: [...states].filter((state) => !known.includes(state)),
+      unknownStateFilters: [...states].filter((state) => !validStates.includes(state)),
       transactionStates: found.flat(),
     };
   }, "anyNode"));

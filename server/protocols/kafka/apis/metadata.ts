@@ -59,7 +59,7 @@ interface RequestedTopic {
  * 3: throttle time. 4: `allowAutoTopicCreation`. 5: offline replicas. 7: leader epochs. 8: authorized operations.
  * 10: topic ids. 12: lookup by topic id.
  */
-export const metadata = api({
+export const Metadata = api({
   key: 3,
   versions: [0, 12],
   flexible: 9,

@@ -7,6 +7,7 @@
 import type { Scheduler } from "../../../../world/mod.ts";
 import type { OffsetToCommit } from "../../../features/groups/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
+import type { Decoded } from "../codec/mod.ts";
 import { api, codeOf } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
 
@@ -19,8 +20,18 @@ const COMMIT_BATCH_SIZE = 1000;
 /** A name that matches no partition. */
 const INVALID_PARTITION = "";
 
+const TOPIC = {
+  name: "string",
+  partitions: [{
+    partitionIndex: "int32",
+    committedOffset: "int64",
+    committedLeaderEpoch: { type: "int32", since: 6, default: -1 },
+    committedMetadata: { type: "string", nullable: 0 },
+  }],
+} as const;
+
 /** Version 3: throttle time. 5: no retention time. 6: leader epoch. 7: static membership. 9: KIP-848 members. */
-export const offsetCommit = api({
+export const OffsetCommit = api({
   key: 8,
   versions: [2, 9],
   flexible: 8,
@@ -31,15 +42,7 @@ export const offsetCommit = api({
     memberId: "string",
     groupInstanceId: { type: "string", since: 7, nullable: 7, default: null },
     retentionTimeMs: { type: "int64", until: 4, default: -1 },
-    topics: [{
-      name: "string",
-      partitions: [{
-        partitionIndex: "int32",
-        committedOffset: "int64",
-        committedLeaderEpoch: { type: "int32", since: 6, default: -1 },
-        committedMetadata: { type: "string", nullable: 0 },
-      }],
-    }],
+    topics: [TOPIC],
   },
   response: {
     throttleTimeMs: { type: "int32", since: 3, default: 0 },
@@ -56,17 +59,7 @@ export const offsetCommit = api({
 });
 
 /** Returns the offsets of a request, in request order. */
-export function offsetsOf(
-  topics: readonly {
-    readonly name: string;
-    readonly partitions: readonly {
-      readonly partitionIndex: number;
-      readonly committedOffset: number;
-      readonly committedLeaderEpoch: number;
-      readonly committedMetadata: string | null;
-    }[];
-  }[],
-): OffsetToCommit[] {
+export function offsetsOf(topics: readonly Decoded<typeof TOPIC>[]): OffsetToCommit[] {
   return topics.flatMap(({ name, partitions }) =>
     partitions.map((partition) => ({
       partition: offsetName(name, partition.partitionIndex),

@@ -8,7 +8,7 @@ import { api, outcomeOf } from "./api.ts";
 import { offsetName, withCodes } from "./offset_commit.ts";
 
 /** Only version 0 exists. */
-export const offsetDelete = api({
+export const OffsetDelete = api({
   key: 47,
   versions: [0, 0],
   flexible: Infinity,

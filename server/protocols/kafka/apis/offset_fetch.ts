@@ -32,7 +32,7 @@ const FOUND = [{
  * Version 2: all topics, and a top-level error code. 3: throttle time. 5: leader epochs. 7: `requireStable`.
  * 8: multiple groups. 9: KIP-848 member id and epoch.
  */
-export const offsetFetch = api({
+export const OffsetFetch = api({
   key: 9,
   versions: [1, 9],
   flexible: 6,

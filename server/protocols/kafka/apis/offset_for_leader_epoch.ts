@@ -9,7 +9,7 @@ import { api, checkEpoch, mapPartitions, outcomeOf } from "./api.ts";
 import { readablePartitionOf } from "./names.ts";
 
 /** Version 3: replica id. */
-export const offsetForLeaderEpoch = api({
+export const OffsetForLeaderEpoch = api({
   key: 23,
   versions: [2, 4],
   flexible: 4,

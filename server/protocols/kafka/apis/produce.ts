@@ -88,7 +88,7 @@ type PartitionResult = ProduceResponse["responses"][number]["partitionResponses"
  * Appends a batch to each partition. The connection's next request starts only after all of these appends have started,
  * which preserves request order. Returns `null` for acks=0.
  */
-export const produce = api(PRODUCE, (request, call) => {
+export const Produce = api(PRODUCE, (request, call) => {
   const { acks, topicData, transactionalId } = request;
   const write = transactionalId === null
     ? undefined

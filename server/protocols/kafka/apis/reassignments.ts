@@ -12,6 +12,7 @@ import {
   type Call,
   ERROR_CODES,
   type ErrorFields,
+  invalidRequest,
   KafkaError,
   mapAll,
   outcomeOf,
@@ -31,7 +32,7 @@ const TOPIC = {
 } as const;
 
 /** Each topic is reassigned atomically. Version 1: `allowReplicationFactorChange`. */
-export const alterPartitionReassignments = api({
+export const AlterPartitionReassignments = api({
   key: 45,
   versions: [0, 1],
   flexible: 0,
@@ -77,12 +78,11 @@ async function reassign(
 ): Promise<void> {
   if (partitions.length === 0) return;
   if (partitions.some(({ replicas }) => replicas === null)) {
-    const [known] = await broker.reassignments([name]);
-    if (known === undefined) throw new UnknownTopicError(name);
-    throw known.inProgress.length === 0
+    const [report] = await broker.reassignments([name]);
+    if (report === undefined) throw new UnknownTopicError(name);
+    throw report.inProgress.length === 0
       ? new KafkaError("NO_REASSIGNMENT_IN_PROGRESS", `no reassignment of ${name} is in progress`)
-      : new KafkaError(
-        "INVALID_REQUEST",
+      : invalidRequest(
         "cancelling a reassignment is not supported: reassign the partitions to their previous replicas",
       );
   }
@@ -100,7 +100,7 @@ async function reassign(
 }
 
 /** Unknown topics and partitions are omitted, as in Kafka. */
-export const listPartitionReassignments = api({
+export const ListPartitionReassignments = api({
   key: 46,
   versions: [0, 0],
   flexible: 0,

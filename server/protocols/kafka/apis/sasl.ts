@@ -10,7 +10,7 @@ import { api, ERROR_CODES, errorFields, NO_ERROR, RESULT } from "./api.ts";
 import { MECHANISMS, NOTHING } from "./sasl_login.ts";
 
 /** Starts authentication. With version 1, the tokens are sent in SaslAuthenticate requests. */
-export const saslHandshake = api({
+export const SaslHandshake = api({
   key: 17,
   versions: [0, 1],
   flexible: Infinity,
@@ -24,7 +24,7 @@ export const saslHandshake = api({
 });
 
 /** Evaluates one SASL token. Version 1 adds the session lifetime. */
-export const saslAuthenticate = api({
+export const SaslAuthenticate = api({
   key: 36,
   versions: [0, 2],
   flexible: 2,

@@ -34,7 +34,7 @@ const UPSERTION = {
 } as const;
 
 /** Lists users with their SCRAM mechanisms and iteration counts. */
-export const describeUserScramCredentials = api({
+export const DescribeUserScramCredentials = api({
   key: 50,
   versions: [0, 0],
   flexible: 0,
@@ -46,27 +46,27 @@ export const describeUserScramCredentials = api({
   },
 }, ({ users }, { broker }) =>
   outcomeOf(async () => {
-    const known = new Map<string, Encodable<typeof DESCRIBED_USER>>();
+    const described = new Map<string, Encodable<typeof DESCRIBED_USER>>();
     for (const { credentials, name: user } of await broker.users.list()) {
       if (credentials.length === 0) continue;
       const credentialInfos = credentials.map(({ iterations, mechanism }) => ({
         mechanism: MECHANISM[mechanism as ScramMechanism],
         iterations,
       }));
-      known.set(user, { user, ...NO_ERROR, credentialInfos });
+      described.set(user, { user, ...NO_ERROR, credentialInfos });
     }
     const names = users === null || users.length === 0
-      ? known.keys()
+      ? described.keys()
       : new Set(users.map(({ name }) => name));
     const results = [...names].map((user) => {
       const missing = new KafkaError("RESOURCE_NOT_FOUND", `user ${user} not found`);
-      return known.get(user) ?? { user, ...errorFields(missing), credentialInfos: [] };
+      return described.get(user) ?? { user, ...errorFields(missing), credentialInfos: [] };
     });
     return { results };
   }));
 
 /** Creates, replaces and deletes credentials. The client sends salted passwords. */
-export const alterUserScramCredentials = api({
+export const AlterUserScramCredentials = api({
   key: 51,
   versions: [0, 0],
   flexible: 0,

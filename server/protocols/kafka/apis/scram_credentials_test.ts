@@ -4,7 +4,7 @@ import { fake } from "../../../../tests/helpers/fake.ts";
 import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import type { Call } from "./api.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
-import { alterUserScramCredentials } from "./scram_credentials.ts";
+import { AlterUserScramCredentials } from "./scram_credentials.ts";
 import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
 
 const [SHA_256, SHA_512] = [1, 2];
@@ -89,7 +89,7 @@ Deno.test("AlterUserScramCredentials doesn't take quadratic time in the number o
   }));
   const call = fake<Call>({ broker: new MemoryBroker() });
   const request = { deletions, upsertions: [] };
-  const { results } = (await alterUserScramCredentials.handle(request, call))!;
+  const { results } = (await AlterUserScramCredentials.handle(request, call))!;
   assert.equal(results.length, deletions.length);
   assert.ok(reads < 5 * deletions.length, `${reads} looks`);
 });

@@ -15,6 +15,7 @@ import {
   type Call,
   type ErrorFields,
   errorFields,
+  invalidRequest,
   KafkaError,
   mapAll,
   NO_ERROR,
@@ -53,7 +54,7 @@ const HEAD = {
 } as const;
 
 /** Version 2 adds lock renewal and a strict mode for `maxRecords`. Walrus always enforces `maxRecords` strictly. */
-export const shareFetch = api({
+export const ShareFetch = api({
   key: 78,
   versions: [1, 2],
   flexible: 0,
@@ -97,8 +98,7 @@ export const shareFetch = api({
       partitions.some(({ acknowledgementBatches }) => acknowledgementBatches.length > 0)
     );
     if (epoch === INITIAL_EPOCH && hasAcknowledgements) {
-      throw new KafkaError(
-        "INVALID_REQUEST",
+      throw invalidRequest(
         "the first request of a share session must not contain acknowledgements",
       );
     }
@@ -130,7 +130,7 @@ export const shareFetch = api({
   }, "read"));
 
 /** Version 2 adds lock renewal. */
-export const shareAcknowledge = api({
+export const ShareAcknowledge = api({
   key: 79,
   versions: [1, 2],
   flexible: 0,
@@ -254,7 +254,7 @@ function acknowledgementsOf(
     if (!isValid) {
       const text =
         `invalid offset range or acknowledge types in the acknowledgement batch ${firstOffset} to ${lastOffset}`;
-      throw new KafkaError("INVALID_REQUEST", text);
+      throw invalidRequest(text);
     }
     for (let index = 0; index < types.length; index++) {
       const action = ACTIONS[types[index]!]!, first = firstOffset + index, last = all.at(-1);
@@ -278,12 +278,12 @@ async function take(
   context: Context & { readonly acknowledged: Promise<void> },
 ): Promise<void> {
   const { acknowledged, results, call, session } = context;
-  const known = await topicsOf(context);
-  if (maxRecords <= 0 || maxBytes <= 0 || known.length === 0) return;
+  const existing = await topicsOf(context);
+  if (maxRecords <= 0 || maxBytes <= 0 || existing.length === 0) return;
   const delayMs = call.delayMs(0);
   if (delayMs > 0) return await delay(call, Math.min(delayMs, THROTTLED_WAIT_MS));
   // Call `take` even if no topic remains, because it long-polls. Otherwise the member would fetch in a tight loop.
-  const topics = known.filter((topic) => mayTakeFrom(topic, context));
+  const topics = existing.filter((topic) => mayTakeFrom(topic, context));
   const { responses } = call.budgets;
   const disconnected = new AbortController();
   const taking = call.broker.queues.take({
@@ -378,11 +378,9 @@ function recordsOf(acquired: readonly Taken[]) {
     const last = acquiredRecords.at(-1), lastOffset = span.end - 1;
     if (last?.lastOffset === span.first - 1 && last.deliveryCount === span.attempt) {
       last.lastOffset = lastOffset;
-    } else {acquiredRecords.push({
-        firstOffset: span.first,
-        lastOffset,
-        deliveryCount: span.attempt,
-      });}
+    } else {
+      acquiredRecords.push({ firstOffset: span.first, lastOffset, deliveryCount: span.attempt });
+    }
   }
   const slices = acquired.flatMap((each) =>
     (each.lent ? [each.lent, each] : [each]).flatMap((stored) =>

@@ -11,7 +11,7 @@ import {
   api,
   type Call,
   errorFields,
-  KafkaError,
+  invalidRequest,
   mapAll,
   mapDistinct,
   NO_ERROR,
@@ -29,7 +29,7 @@ const THROTTLE = { throttleTimeMs: { type: "int32", default: 0 } } as const;
 const NO_OFFSETS = { startOffset: -1, leaderEpoch: -1, lag: -1 };
 
 /** Version 1 adds the lag: the number of unacknowledged messages. */
-export const describeShareGroupOffsets = api({
+export const DescribeShareGroupOffsets = api({
   key: 90,
   versions: [0, 1],
   flexible: 0,
@@ -94,24 +94,30 @@ async function offsetsOf(
       topicName,
       topicId: topic?.topicId ?? NO_TOPIC_ID,
       partitions: indexes.map((partitionIndex) => {
-        const report = found.get(partitionIndex), known = topic?.partitions[partitionIndex];
-        if (report === undefined || known === undefined) {
+        const report = found.get(partitionIndex), partition = topic?.partitions[partitionIndex];
+        if (report === undefined || partition === undefined) {
           return {
             partitionIndex,
             ...NO_OFFSETS,
-            ...known && reports.has(topicName) ? unavailable : NO_ERROR,
+            ...partition && reports.has(topicName) ? unavailable : NO_ERROR,
           };
         }
         const { delayed, archiving, start: startOffset, acquired, waiting } = report;
         const lag = waiting + acquired + delayed + archiving;
-        return { partitionIndex, startOffset, leaderEpoch: known.leaderEpoch, lag, ...NO_ERROR };
+        return {
+          partitionIndex,
+          startOffset,
+          leaderEpoch: partition.leaderEpoch,
+          lag,
+          ...NO_ERROR,
+        };
       }),
     };
   });
 }
 
 /** Resets the start offsets of an empty share group. Creates its queues if necessary. */
-export const alterShareGroupOffsets = api({
+export const AlterShareGroupOffsets = api({
   key: 91,
   versions: [0, 0],
   flexible: 0,
@@ -144,8 +150,7 @@ export const alterShareGroupOffsets = api({
         partitionIndex,
         ...topicId === NO_TOPIC_ID ? created : await outcomeOf(async () => {
           if (partitionIndex < 0 || startOffset < 0) {
-            throw new KafkaError(
-              "INVALID_REQUEST",
+            throw invalidRequest(
               `invalid partition ${partitionIndex} or start offset ${startOffset}: must not be negative`,
             );
           }
@@ -158,7 +163,7 @@ export const alterShareGroupOffsets = api({
   }, "group"));
 
 /** Deletes an empty share group's queues on the given topics. */
-export const deleteShareGroupOffsets = api({
+export const DeleteShareGroupOffsets = api({
   key: 92,
   versions: [0, 0],
   flexible: 0,

@@ -14,68 +14,55 @@ import {
 import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
 import { api, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
 import { ASSIGNMENT, assignmentOf } from "./consumer_group_describe.ts";
+import { HEARTBEAT_RESPONSE } from "./consumer_group_heartbeat.ts";
 import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
 const TEXT = { type: "string", nullable: 0, default: null } as const;
 
 /** Joins or leaves the group, or keeps the membership alive. The response carries the member's assignment. */
-export const shareGroupHeartbeat = api(
-  {
-    key: 76,
-    versions: [1, 1],
-    flexible: 0,
-    isNeverDelayed: true,
-    request: {
-      groupId: "string",
-      memberId: "string",
-      memberEpoch: "int32",
-      rackId: TEXT,
-      subscribedTopicNames: { type: ["string"], nullable: 0, default: null },
-    },
-    response: {
-      throttleTimeMs: { type: "int32", default: 0 },
-      errorCode: "int16",
-      errorMessage: TEXT,
-      memberId: TEXT,
-      memberEpoch: { type: "int32", default: 0 },
-      heartbeatIntervalMs: { type: "int32", default: 0 },
-      assignment: {
-        type: { topicPartitions: [{ topicId: "uuid", partitions: ["int32"] }] },
-        nullable: 0,
-        default: null,
-      },
-    },
+export const ShareGroupHeartbeat = api({
+  key: 76,
+  versions: [1, 1],
+  flexible: 0,
+  isNeverDelayed: true,
+  request: {
+    groupId: "string",
+    memberId: "string",
+    memberEpoch: "int32",
+    rackId: TEXT,
+    subscribedTopicNames: { type: ["string"], nullable: 0, default: null },
   },
-  ({ groupId, memberEpoch, memberId, subscribedTopicNames: topics }, { broker, client }) =>
-    outcomeOf(async () => {
-      const settings = broker.queues.settings({ queue: groupId, topic: "" }, {
-        isShareGroup: true,
-      });
-      const sessionMs = settings.valueOf(GROUP_SETTINGS.sessionMs);
-      const { assignment, epoch } = await broker.groups.shareHeartbeat(groupId, {
-        memberId,
-        epoch: memberEpoch,
-        topics,
-        sessionMs,
-        clientId: client.id,
-        clientHost: client.host,
-      });
-      const topicPartitions = assignment?.map(({ id, partitions }) => ({
-        topicId: id,
-        partitions,
-      }));
-      const heartbeatMs = settings.valueOf(GROUP_SETTINGS.heartbeatMs);
-      return {
-        memberId,
-        memberEpoch: epoch,
-        assignment: topicPartitions ? { topicPartitions } : null,
-        heartbeatIntervalMs: Math.min(heartbeatMs, Math.floor(sessionMs / 2)),
-      };
-    }, "group"),
-);
+  response: HEARTBEAT_RESPONSE,
+}, (request, { broker, client }) =>
+  outcomeOf(async () => {
+    const { groupId, memberEpoch, memberId, subscribedTopicNames: topics } = request;
+    const settings = broker.queues.settings({ queue: groupId, topic: "" }, {
+      isShareGroup: true,
+    });
+    const sessionMs = settings.valueOf(GROUP_SETTINGS.sessionMs);
+    const { assignment, epoch } = await broker.groups.shareHeartbeat(groupId, {
+      memberId,
+      epoch: memberEpoch,
+      topics,
+      sessionMs,
+      clientId: client.id,
+      clientHost: client.host,
+    });
+    const topicPartitions = assignment?.map(({ id, partitions }) => ({
+      topicId: id,
+      partitions,
+    }));
+    const heartbeatMs = settings.valueOf(GROUP_SETTINGS.heartbeatMs);
+    return {
+      memberId,
+      memberEpoch: epoch,
+      assignment: topicPartitions ? { topicPartitions } : null,
+      heartbeatIntervalMs: Math.min(heartbeatMs, Math.floor(sessionMs / 2)),
+    };
+  }, "group"));
 
 /** Describes share groups. A queue that only HTTP clients use appears as an empty share group. */
-export const shareGroupDescribe = api({
+export const ShareGroupDescribe = api({
   key: 77,
   versions: [1, 1],
   flexible: 0,

@@ -8,7 +8,7 @@
 import type { Broker } from "../../../broker/mod.ts";
 import type { Metrics } from "../../../metrics/mod.ts";
 import { Shares } from "../../../quotas/mod.ts";
-import { KafkaError } from "./error_table.ts";
+import { invalidRequest, KafkaError } from "./error_table.ts";
 
 /** Maximum number of sessions per node (Kafka's default) and per connection. Clients use one per connection. */
 export const SHARE_SESSIONS_MAX = 2000;
@@ -54,9 +54,9 @@ export class ShareSession {
   }
 
   add(topicId: string, indexes: readonly number[]): void {
-    const known = this.partitions.get(topicId) ?? new Set();
-    this.partitions.set(topicId, known);
-    for (const index of indexes) known.add(index);
+    const subscribed = this.partitions.get(topicId) ?? new Set();
+    this.partitions.set(topicId, subscribed);
+    for (const index of indexes) subscribed.add(index);
   }
 
   /** Memory usage, in units of one partition. */
@@ -65,9 +65,9 @@ export class ShareSession {
   }
 
   remove(topicId: string, indexes: readonly number[]): void {
-    const known = this.partitions.get(topicId);
-    for (const index of indexes) known?.delete(index);
-    if (known?.size === 0) this.partitions.delete(topicId);
+    const subscribed = this.partitions.get(topicId);
+    for (const index of indexes) subscribed?.delete(index);
+    if (subscribed?.size === 0) this.partitions.delete(topicId);
   }
 
   recordHeld(topic: string, index: number): void {
@@ -121,34 +121,34 @@ export class ShareSessions {
     { groupId, memberId, shareSessionEpoch: epoch }: SessionRequest,
     broker: Broker,
   ): ShareSession {
-    if (!groupId) throw new KafkaError("INVALID_REQUEST", "the group id must not be empty");
+    if (!groupId) throw invalidRequest("the group id must not be empty");
     if (!memberId || memberId.length > MEMBER_CHARS_MAX) {
       const text = `the member id must have 1 to ${MEMBER_CHARS_MAX} characters`;
-      throw new KafkaError("INVALID_REQUEST", text);
+      throw invalidRequest(text);
     }
     // ⛔ Sessions are keyed by user. Otherwise a client could close another user's session and use up delivery attempts.
     const user = broker.queues.workerOf(groupId);
     const key = JSON.stringify([user, groupId, memberId]);
-    const known = this.#all.get(key);
+    const entry = this.#all.get(key);
     if (epoch === INITIAL_EPOCH) {
       return this.#open(
         { key, user },
-        known?.session ?? new ShareSession(groupId, memberId, broker),
+        entry?.session ?? new ShareSession(groupId, memberId, broker),
       );
     }
-    if (known === undefined) {
+    if (entry === undefined) {
       throw new KafkaError(
         "SHARE_SESSION_NOT_FOUND",
         `no share session found for member ${memberId}`,
       );
     }
-    const { session } = known;
+    const { session } = entry;
     if (epoch === FINAL_EPOCH) this.#remove(key);
     else if (epoch === session.epoch) session.epoch = epoch % EPOCH_MAX + 1;
-    else {throw new KafkaError(
-        "INVALID_SHARE_SESSION_EPOCH",
-        `invalid share session epoch ${epoch}: expected ${session.epoch}`,
-      );}
+    else {
+      const text = `invalid share session epoch ${epoch}: expected ${session.epoch}`;
+      throw new KafkaError("INVALID_SHARE_SESSION_EPOCH", text);
+    }
     session.broker = broker;
     return session;
   }
@@ -156,7 +156,7 @@ export class ShareSessions {
   /** Checks the partition limit after a session has grown. @throws {KafkaError} The member must reopen the session. */
   requireCapacityFor(session: ShareSession): void {
     if (session.size <= SMALL_PARTITIONS) return;
-    const all = this.#all.values().reduce((sum, known) => sum + known.session.size, 0);
+    const all = this.#all.values().reduce((sum, entry) => sum + entry.session.size, 0);
     if (all <= PARTITIONS_MAX / 2) return;
     session.partitions.clear();
     session.epoch = INITIAL_EPOCH;
@@ -174,7 +174,7 @@ export class ShareSessions {
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
     const shares = new Shares(SHARE_SESSIONS_MAX);
-    for (const known of this.#all.values()) shares.add(known.user, 1);
+    for (const entry of this.#all.values()) shares.add(entry.user, 1);
     if (user !== "" && shares.capacityFor(user) <= 0) {
       const text = `user ${user} has reached its limit of ${
         shares.usedBy(user)
@@ -189,8 +189,8 @@ export class ShareSessions {
   }
 
   #remove(key: string): void {
-    const known = this.#all.get(key);
-    if (known !== undefined) known.owner.#own.delete(key);
+    const entry = this.#all.get(key);
+    if (entry !== undefined) entry.owner.#own.delete(key);
     this.#all.delete(key);
   }
 

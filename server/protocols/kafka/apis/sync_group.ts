@@ -7,7 +7,7 @@
 import { api, outcomeOf } from "./api.ts";
 
 /** Version 1 adds the throttle time, 3 static membership, and 5 the protocol, which must match the group's. */
-export const syncGroup = api({
+export const SyncGroup = api({
   key: 14,
   versions: [0, 5],
   flexible: 4,

@@ -12,7 +12,7 @@ import { commitAll, offsetsOf, withCodes } from "./offset_commit.ts";
  * Version 2 adds the leader epoch, 3 the consumer's group metadata (KIP-447), and 4 TRANSACTION_ABORTABLE. Version 5
  * belongs to the KIP-890 transaction protocol, which needs no AddOffsetsToTxn.
  */
-export const txnOffsetCommit = api({
+export const TxnOffsetCommit = api({
   key: 28,
   versions: [0, 5],
   flexible: 3,

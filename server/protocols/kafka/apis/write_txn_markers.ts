@@ -5,11 +5,11 @@
  * @module
  */
 
-import { api, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
+import { api, invalidRequest, mapPartitions, outcomeOf } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
 /** Version 2 is not supported. It only adds the transaction version, which is for inter-broker use. */
-export const writeTxnMarkers = api({
+export const WriteTxnMarkers = api({
   key: 27,
   versions: [1, 1],
   flexible: 1,
@@ -33,7 +33,7 @@ export const writeTxnMarkers = api({
   for (const { producerEpoch: epoch, producerId, topics, transactionResult } of request.markers) {
     const abort = (topic: string, index: number) => {
       if (transactionResult) {
-        throw new KafkaError("INVALID_REQUEST", "WriteTxnMarkers supports only abort markers");
+        throw invalidRequest("WriteTxnMarkers supports only abort markers");
       }
       return call.broker.transactionCalls.abortHanging(partitionOf(topic, index), {
         producerId,
