@@ -8,6 +8,8 @@ const require = createRequire(process.cwd() + "/");
 const [name, bootstrap, authority] = process.argv.slice(2);
 const [username, topic, group] = ["orders-app", `orders-${name}`, `billing-${name}`];
 const PASSWORD = "sesame";
+/** The clients' defaults are 1 to 10 s. A busy host can exceed them, because they include TLS and SASL. */
+const CONNECT_TIMEOUT_MS = 30_000;
 const tls = authority && { ca: [readFileSync(authority, "utf8")] };
 
 /** Calls `start` with a callback for message values, and waits for the expected value. */
@@ -32,6 +34,8 @@ function kafkajs() {
       brokers: [bootstrap],
       logLevel: logLevel.NOTHING,
       retry: { retries: 2 },
+      connectionTimeout: CONNECT_TIMEOUT_MS,
+      authenticationTimeout: CONNECT_TIMEOUT_MS,
       ssl: tls || false,
       sasl: { mechanism: mechanism.toLowerCase(), username, password },
     });
@@ -63,6 +67,7 @@ async function platformatic() {
     clientId: "login",
     bootstrapBrokers: [bootstrap],
     retries: 1,
+    connectTimeout: CONNECT_TIMEOUT_MS,
     sasl: { mechanism, username, password },
     ...tls && { tls },
   });
