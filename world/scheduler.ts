@@ -165,6 +165,8 @@ export class Scheduler {
   /** End of the recovery period, in which only urgent lanes are served, or `null`. */
   #recoveryEndMs: number | null = null;
   #hasRecoveryTimer = false;
+  /** Whether a lane has waited for a recovery period. ⛔ No new period starts before one is served, or all could starve. */
+  #isLaneDelayed = false;
 
   constructor(clock: EventLoop) {
     this.#clock = clock;
@@ -290,7 +292,8 @@ export class Scheduler {
   readonly #beginTurn = (): void => {
     this.#isTurnScheduled = false;
     const nowMs = this.#clock.nowMs();
-    if (nowMs - (this.#startMs ?? nowMs) >= LONG_TURN_MS) this.#recoveryEndMs = nowMs + RECOVERY_MS;
+    const wasLong = nowMs - (this.#startMs ?? nowMs) >= LONG_TURN_MS;
+    if (wasLong && !this.#isLaneDelayed) this.#recoveryEndMs = nowMs + RECOVERY_MS;
     else if (nowMs >= (this.#recoveryEndMs ?? Infinity)) this.#recoveryEndMs = null;
     this.#startMs = null;
     for (const state of this.#all) this.#settle(state);
@@ -300,7 +303,8 @@ export class Scheduler {
     }
     // Serve one non-urgent lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
     const at = this.#rotation.findIndex(this.#isReady);
-    if (at >= 0 && this.#recoveryEndMs !== null) this.#awaitRecovery(this.#recoveryEndMs - nowMs);
+    this.#isLaneDelayed = at >= 0 && this.#recoveryEndMs !== null;
+    if (this.#isLaneDelayed) this.#awaitRecovery(this.#recoveryEndMs! - nowMs);
     else if (at >= 0) {
       const state = this.#rotation.splice(at, 1)[0]!;
       this.#rotation.push(state);

@@ -119,6 +119,20 @@ Deno.test("Scheduler serves only the urgent lanes during the recovery period aft
   assert.deepEqual(await clock.settle(Promise.all([short, second])), [100, 105]);
 });
 
+Deno.test("Scheduler serves the other lanes even if every turn is long", async () => {
+  const clock = new WorkClock(), { turns } = clock;
+  let longTurns = 0;
+  const overload = (async () => {
+    for (; longTurns < 100; longTurns++) await turns.next("short").then(() => clock.work(30));
+  })();
+  const read = (async () => {
+    for (let step = 0; step < 10; step++) await turns.next("read");
+    return longTurns;
+  })();
+  const [waitedTurns] = await clock.settle(Promise.all([read, overload]));
+  assert.ok(waitedTurns <= 20, `10 steps took ${waitedTurns} turns`);
+});
+
 Deno.test("Scheduler.throttle() stops only the allocation-heavy lanes", async () => {
   const clock = new SimClock(), { turns } = clock;
   turns.throttle({ isStopped: true, afterLargeStepMs: 0 });
