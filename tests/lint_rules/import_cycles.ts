@@ -38,8 +38,6 @@ const BACK_REFERENCES: Readonly<Record<string, readonly string[]>> = {
   "server/replication/leader/segment_writer.ts": ["SegmentWriter"],
   // It owns a partition's queues. The queues and their background jobs commit their changes through it.
   "server/features/queues/partition_queues.ts": ["PartitionQueues"],
-  // A key index scans records with `KeyScan`, which also searches the indexes of a table.
-  "server/features/compaction/key_lookup/key_index.ts": ["KeyIndex", "KeyLocation"],
   // It creates each connection's access object, which calls back to look up users and tokens.
   "server/auth/access_control.ts": ["AccessControl", "AccessControlParts"],
   // A simulated drive opens a disk for each process, which reads and writes the drive.

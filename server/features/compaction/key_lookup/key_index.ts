@@ -32,8 +32,8 @@ import {
   type OffsetRange,
   type Routes,
 } from "../../../partitions/mod.ts";
+import { KeyScan } from "./key_scan.ts";
 import { ShardedKeys } from "./sharded_keys.ts";
-import { KeyScan } from "./table.ts";
 
 /** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;

@@ -10,7 +10,8 @@
 
 import { type Scheduler, untilAborted } from "../../../../world/mod.ts";
 import type { WatermarkWait, WatermarkWatcher } from "../../../partitions/mod.ts";
-import { type Found, KeyScan, type Table } from "./table.ts";
+import { KeyScan } from "./key_scan.ts";
+import type { Found, Table } from "./table.ts";
 
 /** Interval at which the table is updated without new data, to detect added partitions, in milliseconds. */
 const REFRESH_MS = 5000;

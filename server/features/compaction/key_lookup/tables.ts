@@ -24,7 +24,8 @@ import {
   type WatermarkWatcher,
 } from "../../../partitions/mod.ts";
 import { KeyIndex, TABLE_KEY_BYTES_MAX } from "./key_index.ts";
-import { type Found, KeyScan, stampOf, type Table } from "./table.ts";
+import { KeyScan } from "./key_scan.ts";
+import { type Found, stampOf, type Table } from "./table.ts";
 import { TableCache, TableTooLargeError } from "./table_cache.ts";
 import { TableWatch } from "./table_watch.ts";
 
@@ -148,7 +149,7 @@ export class Tables {
     const timer = clock.after(waitMs, resolve);
     try {
       const table = await this.#current(topic, [user]), { version } = table;
-      const places = await new KeyScan(clock.turns).locationsOf(table, key);
+      const places = await table.locationsOf(key, new KeyScan(clock.turns));
       if (stampOf(places) !== stamp) return;
       await this.#watchOf(topic).wait({ key, user, places, signal, timeout }, { table, version });
     } finally {
@@ -220,7 +221,7 @@ export class Tables {
   }
 
   async #lookup(table: Table, key: Uint8Array, scan: KeyScan): Promise<KeyLookupResult> {
-    const places = await scan.locationsOf(table, key);
+    const places = await table.locationsOf(key, scan);
     const newest = await newestOf(places);
     if (newest !== null && "gone" in newest) {
       // ⛔ Update the index before dropping the key. Compaction may have removed the message in favor of a newer one.
