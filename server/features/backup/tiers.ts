@@ -122,6 +122,7 @@ export class Tiers {
       stepMs: this.#context.config.monitorCheckMs,
       doublingsMax: BACKOFF_FAILURES_MAX,
     };
+    const { turns } = this.#context.clock;
     const found = new Map((await find()).map((due) => [subjectOf(due), due]));
     job.retain((subject) => found.has(subject));
     // If the bucket is unavailable, stop the pass and do not penalize individual segments.
@@ -129,6 +130,8 @@ export class Tiers {
       isObjectStoreError(job.failureOf(subject)?.error, "unavailable");
     let isDown = false;
     await forEachConcurrently(found, async ([subject, due]) => {
+      // Attempts can fail without any I/O, for example all folds while a node joins.
+      if (turns.isTimeUp) await turns.next("background");
       if (this.#isStopped || isDown) return;
       if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) return;
       await job.run(() => work(due, job), subject);
