@@ -70,10 +70,11 @@ interface Owner {
 export class AccessControl {
   readonly #parts: AccessControlParts;
   readonly #owners: readonly Owner[];
-  readonly #tokens: SessionTokens;
+  readonly tokens: SessionTokens;
   readonly #anonymous: AnonymousCaller;
   /** Authenticated users, by name. */
   readonly #callers: Map<string, UserCaller> = new Map();
+  /** Created on first use, so that a node without users draws no random numbers for its key. */
   #checks: PasswordChecks | null = null;
 
   constructor(parts: AccessControlParts) {
@@ -84,7 +85,7 @@ export class AccessControl {
       { caller: new OwnerCaller(CLUSTER_OWNER), passwords },
       { caller: new OwnerCaller(LOCAL_OWNER), passwords: local },
     ];
-    this.#tokens = new SessionTokens({
+    this.tokens = new SessionTokens({
       credentialsOf: (name) => this.#credentialsOf(name),
       secret: () => users().secret,
     });
@@ -132,7 +133,7 @@ export class AccessControl {
       ...this.#parts,
       client,
       onLogIn,
-      isLocal: isKnown && isOnThisMachine(client),
+      isLocal: isKnown && isOnThisHost(client),
       caller: this.#anonymous,
       control: this,
     });
@@ -170,14 +171,9 @@ export class AccessControl {
     return byName.has(name) ? `${name} ${secret.toHex()}` : name;
   }
 
-  /** See `Access.issueToken`. */
-  issueToken(name: string, login: { endMs: number; password: Uint8Array }): Promise<string> {
-    return this.#tokens.issue(name, login);
-  }
-
   /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
-    const name = await this.#tokens.nameIn(token, nowMs);
+    const name = await this.tokens.nameIn(token, nowMs);
     if (name === null) return null;
     const owner = this.#ownerNamed(name);
     const user = owner === undefined ? this.findUser(name) : undefined;
@@ -206,11 +202,8 @@ export class AccessControl {
     const user = this.findUser(name);
     // Check a dummy credential for an unknown user, so that timing doesn't reveal which users exist.
     const credential = user?.credentials[0] ?? this.#dummyCredential(name, "SCRAM-SHA-256");
-    const isValid = await this.#passwordChecks.check({
-      credential,
-      password,
-      host: networkOf(client),
-    });
+    this.#checks ??= new PasswordChecks({ random: this.#parts.random });
+    const isValid = await this.#checks.check({ credential, password, host: networkOf(client) });
     return isValid && user !== undefined ? this.callerOf(user) : null;
   }
 
@@ -230,12 +223,6 @@ export class AccessControl {
       this.#dummyCredential(name, mechanism);
   }
 
-  /** The password checker. It is created lazily, so that a node without users draws no random numbers for its key. */
-  get #passwordChecks(): PasswordChecks {
-    const { random } = this.#parts;
-    return this.#checks ??= new PasswordChecks({ random });
-  }
-
   #dummyCredential(name: string, mechanism: ScramMechanism): ScramCredential {
     return unknownUserCredential(name, { mechanism, secret: this.#parts.users().secret });
   }
@@ -252,7 +239,7 @@ export class AccessControl {
 }
 
 /** Whether a client uses the Unix socket or a loopback address. */
-function isOnThisMachine(client: Pick<Connection, "remote">): boolean {
+function isOnThisHost(client: Pick<Connection, "remote">): boolean {
   const host = hostOf(client);
   return host === "unix" || isLoopback(host.replace(/^\[(?:::ffff:)?(.*)\]$/, "$1"));
 }

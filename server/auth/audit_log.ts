@@ -26,13 +26,11 @@ import type { Broker } from "../broker/mod.ts";
 import { BoundedMap, errorCodeOf, wireMessage } from "../common/mod.ts";
 import { ANONYMOUS } from "../metadata/mod.ts";
 import {
+  type AnyRule,
   type AuditedChange,
   BROKER_RULES,
-  IMPORT_RULES,
-  QUEUE_RULES,
-  type Rule,
-  TRANSACTION_QUERY_RULES,
-  USER_RULES,
+  COMPONENT_RULES,
+  COMPONENTS,
 } from "./call_rules.ts";
 
 /** Maximum number of failed actions that are recorded per user in {@link REJECTED_MS}. */
@@ -123,44 +121,28 @@ export interface AuditedClient {
 
 /** Wraps the result of `authorizedBroker()` so that the client's changes are written to the audit log. */
 export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
-  return {
-    ...broker,
-    ...audited(broker, BROKER_AUDITS, { broker, client }),
-    transactionCalls: {
-      ...broker.transactionCalls,
-      ...audited(broker.transactionCalls, TRANSACTION_AUDITS, { broker, client }),
-    },
-    imports: { ...broker.imports, ...audited(broker.imports, IMPORT_AUDITS, { broker, client }) },
-    queues: { ...broker.queues, ...audited(broker.queues, QUEUE_AUDITS, { broker, client }) },
-    users: { ...broker.users, ...audited(broker.users, USER_AUDITS, { broker, client }) },
+  const audited = (calls: object, audits: Audits) => {
+    const wrappers = audits.map(([name, audit]) => [name, async (...args: unknown[]) => {
+      const changes = await audit(args, broker);
+      const made = (calls as Record<string, AnyCall>)[name]!(...args);
+      return await (changes.length === 0 ? made : recorded(made, changes, client));
+    }]);
+    return { ...calls, ...Object.fromEntries(wrappers) };
   };
+  const result = audited(broker, BROKER_AUDITS);
+  for (const [name, audits] of COMPONENT_AUDITS) result[name] = audited(broker[name], audits);
+  return result;
 }
 
 type AnyCall = (...args: unknown[]) => Promise<unknown>;
-type Audits =
-  readonly (readonly [string, NonNullable<Rule<unknown[], unknown, AnyCall>["audit"]>])[];
+type Audits = readonly (readonly [name: string, audit: NonNullable<AnyRule["audit"]>])[];
 
 const BROKER_AUDITS = auditsIn(BROKER_RULES);
-const TRANSACTION_AUDITS = auditsIn(TRANSACTION_QUERY_RULES);
-const IMPORT_AUDITS = auditsIn(IMPORT_RULES);
-const QUEUE_AUDITS = auditsIn(QUEUE_RULES);
-const USER_AUDITS = auditsIn(USER_RULES);
+const COMPONENT_AUDITS = COMPONENTS.map((name) => [name, auditsIn(COMPONENT_RULES[name])] as const)
+  .filter(([, audits]) => audits.length > 0);
 
 function auditsIn(rules: object): Audits {
-  return Object.entries<Rule<unknown[], unknown, AnyCall>>(rules as Record<string, never>)
-    .flatMap(([name, { audit }]) => audit === undefined ? [] : [[name, audit] as const]);
-}
-
-function audited(
-  calls: object,
-  audits: Audits,
-  { broker, client }: { broker: Broker; client: AuditedClient },
-): object {
-  return Object.fromEntries(audits.map(([name, audit]) => [name, async (...args: unknown[]) => {
-    const changes = await audit(args, broker);
-    const made = (calls as Record<string, AnyCall>)[name]!(...args);
-    return await (changes.length === 0 ? made : recorded(made, changes, client));
-  }]));
+  return Object.entries(rules).flatMap(([name, { audit }]) => audit ? [[name, audit]] : []);
 }
 
 /** Awaits a call and records its outcome for each change. */

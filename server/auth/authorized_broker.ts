@@ -10,125 +10,77 @@
  * @module
  */
 
-import type { Broker, QueueCalls } from "../broker/mod.ts";
-import {
-  BROKER_COSTS,
-  COMMAND,
-  type Cost,
-  type Costs,
-  GROUP_COSTS,
-  IMPORT_COSTS,
-  PARTITION_COSTS,
-  QUEUE_COSTS,
-  TABLE_COSTS,
-  TRANSACTION_COSTS,
-  TRANSACTION_QUERY_COSTS,
-  USER_COSTS,
-} from "./call_costs.ts";
-import {
-  BROKER_RULES,
-  GROUP_RULES,
-  IMPORT_RULES,
-  PARTITION_RULES,
-  QUEUE_RULES,
-  type Rule,
-  type Rules,
-  TABLE_RULES,
-  TRANSACTION_QUERY_RULES,
-  TRANSACTION_RULES,
-  USER_RULES,
-} from "./call_rules.ts";
+import type { Broker } from "../broker/mod.ts";
 import { Authorizer, type Caller } from "./authorizer.ts";
+import { BROKER_COSTS, COMMAND, COMPONENT_COSTS, type Cost } from "./call_costs.ts";
+import { type AnyRule, BROKER_RULES, COMPONENT_RULES, COMPONENTS } from "./call_rules.ts";
+
+type AnyCall = (...args: unknown[]) => unknown;
 
 /** Returns a broker that enforces the ACLs of `caller`. All connections of a user may share it. */
 export function authorizedBroker(broker: Broker, caller: Caller): Broker {
   const check = new Authorizer(broker, caller);
-  const queues = guarded(broker.queues, { rules: QUEUE_RULES, costs: QUEUE_COSTS }, check);
+  const components = COMPONENTS.map((name) => {
+    const tables = { rules: COMPONENT_RULES[name], costs: COMPONENT_COSTS[name] };
+    const calls = guarded(broker[name], tables, check);
+    return [name, name === "queues" ? chargedTo(caller.name, calls) : calls];
+  });
+  // Not checked by the compiler here. The types of the rule tables guarantee that every call is present.
   return {
     ...guarded(broker, { rules: BROKER_RULES, costs: BROKER_COSTS }, check),
+    ...Object.fromEntries(components),
     isNotServing: broker.isNotServing,
-    partitions: guarded(
-      broker.partitions,
-      { rules: PARTITION_RULES, costs: PARTITION_COSTS },
-      check,
-    ),
-    groups: guarded(broker.groups, { rules: GROUP_RULES, costs: GROUP_COSTS }, check),
-    transactions: guarded(broker.transactions, {
-      rules: TRANSACTION_RULES,
-      costs: TRANSACTION_COSTS,
-    }, check),
-    transactionCalls: guarded(broker.transactionCalls, {
-      rules: TRANSACTION_QUERY_RULES,
-      costs: TRANSACTION_QUERY_COSTS,
-    }, check),
-    tables: guarded(broker.tables, { rules: TABLE_RULES, costs: TABLE_COSTS }, check),
-    imports: guarded(broker.imports, { rules: IMPORT_RULES, costs: IMPORT_COSTS }, check),
-    queues: chargedTo(caller.name, queues),
-    users: guarded(broker.users, { rules: USER_RULES, costs: USER_COSTS }, check),
   };
 }
 
-type AnyCall = (...args: unknown[]) => unknown;
-
 /** Adds the caller as `owner` to each queue call. Partition leaders charge the queue's writes to that user's quota. */
-function chargedTo(owner: string, queues: QueueCalls): QueueCalls {
-  // Unchecked cast: each call is forwarded with the same argument types.
-  const calls = Object.entries(queues as unknown as Record<string, AnyCall>).map(([name, call]) => [
-    name,
-    (...args: unknown[]) => {
-      const [first] = args;
-      if (first instanceof Object && "queue" in first) args[0] = { ...first, owner };
-      return call(...args);
-    },
-  ]);
+function chargedTo(owner: string, queues: Record<string, AnyCall>): Record<string, AnyCall> {
+  const calls = Object.entries(queues).map(([name, call]) => [name, (...args: unknown[]) => {
+    const [first] = args;
+    if (first instanceof Object && "queue" in first) args[0] = { ...first, owner };
+    return call(...args);
+  }]);
   return Object.fromEntries(calls);
 }
 
 /** Wraps the calls with the caller's quota and ACLs. ACLs are checked after the throttle delay. */
-function guarded<Calls extends object>(
-  calls: Calls,
-  { costs, rules }: { costs: Costs<Calls>; rules: Rules<Calls> },
+function guarded(
+  calls: object,
+  { costs, rules }: { costs: object; rules: object },
   check: Authorizer,
-): Calls {
-  const allowed = checked(calls, rules, check);
-  const { broker, caller: { name: user, storageQuotas } } = check;
-  if (storageQuotas === undefined) return allowed;
+): Record<string, AnyCall> {
   return Object.fromEntries(
-    Object.entries(allowed as Record<string, AnyCall>).map(([name, call]) => {
+    Object.entries(rules).map(([name, rule]) => {
       const { [name]: cost = COMMAND } = costs as Record<string, Cost<unknown[]>>;
-      if (cost === null) return [name, call];
-      return [name, (...args: unknown[]) => {
-        const callCost = typeof cost === "function" ? cost(args, broker) : cost;
-        if (callCost === null) return call(...args);
-        return storageQuotas.run(user, callCost, () => call(...args) as Promise<unknown>);
-      }];
+      const call = (args: unknown[]) => (calls as Record<string, AnyCall>)[name]!(...args);
+      return [name, throttled(checked(call, rule, check), cost, check)];
     }),
-  ) as Calls;
+  );
 }
 
-function checked<Calls extends object>(
-  calls: Calls,
-  rules: Rules<Calls>,
-  check: Authorizer,
-): Calls {
-  const all = Object.entries<Rule<unknown[], unknown, AnyCall>>(rules);
-  return Object.fromEntries(all.map(([name, rule]) => {
-    if ("by" in rule) return [name, rule.by(check)];
-    const { needs, passes, shows } = rule;
-    const call = (args: unknown[]) => {
-      const passed = passes === undefined ? args : passes(check, args);
-      const result = (calls as Record<string, AnyCall>)[name]!(...passed);
-      return shows === undefined
-        ? result
-        : (result as Promise<unknown>).then((found) => shows(check, found));
-    };
-    return [name, (...args: unknown[]) => {
-      try {
-        const pending = needs(check, args);
-        return pending instanceof Promise ? pending.then(() => call(args)) : call(args);
-      } catch (error) {
-        return Promise.reject(error);
-      }
-    }];
-  })) as Calls;
+function throttled(call: AnyCall, cost: Cost<unknown[]>, { broker, caller }: Authorizer): AnyCall {
+  const { name: user, storageQuotas } = caller;
+  if (cost === null || storageQuotas === undefined) return call;
+  return (...args) => {
+    const callCost = typeof cost === "function" ? cost(args, broker) : cost;
+    if (callCost === null) return call(...args);
+    return storageQuotas.run(user, callCost, () => call(...args) as Promise<unknown>);
+  };
+}
+
+function checked(call: (args: unknown[]) => unknown, rule: AnyRule, check: Authorizer): AnyCall {
+  if ("by" in rule) return rule.by(check);
+  const { needs, passes, shows } = rule;
+  const proceed = (args: unknown[]) => {
+    const result = call(passes?.(check, args) ?? args) as Promise<unknown>;
+    return shows === undefined ? result : result.then((found) => shows(check, found));
+  };
+  return (...args) => {
+    try {
+      const pending = needs(check, args);
+      return pending instanceof Promise ? pending.then(() => proceed(args)) : proceed(args);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  };
 }

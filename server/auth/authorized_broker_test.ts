@@ -114,7 +114,7 @@ const RESULTS: Readonly<Record<string, unknown>> = {
   metrics: Promise.resolve([{ rows: ROWS }]),
   status: Promise.resolve(STATUS),
   allStatuses: Promise.resolve([STATUS]),
-  openAppends: { append: () => assert.fail("it reaches the log") },
+  openAppends: { begin: () => assert.fail("it reaches the log") },
   "groups.commit": Promise.resolve([null]),
   "partitions.isKnown": false,
 };

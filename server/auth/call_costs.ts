@@ -9,17 +9,7 @@
  * @module
  */
 
-import type {
-  Broker,
-  Groups,
-  ImportCalls,
-  PartitionChooser,
-  QueueCalls,
-  TableCalls,
-  TransactionQueries,
-  Transactions,
-  Users,
-} from "../broker/mod.ts";
+import type { Broker, BrokerComponents } from "../broker/mod.ts";
 import { PARTITIONS_MAX } from "../common/mod.ts";
 import type { OffsetToCommit } from "../features/groups/mod.ts";
 import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
@@ -56,7 +46,7 @@ type AsyncCall = (...args: never[]) => Promise<unknown>;
 type AnyCall = (...args: never[]) => unknown;
 
 /** A cost table. Synchronous calls cannot be throttled, so each must be listed as free and must store nothing. */
-export type Costs<Calls> =
+type Costs<Calls> =
   & {
     readonly [Name in keyof Calls as Calls[Name] extends AsyncCall ? Name : never]?: Cost<
       Calls[Name] extends (...args: infer Args) => unknown ? Args : never
@@ -92,16 +82,8 @@ function costOfPartitions(count: number): CallCost {
 export const BROKER_COSTS: Costs<Broker> = {
   // Message bytes are charged by the connection.
   ...free("put", "maybePut", "openAppends", "newProducerId"),
-  ...free(
-    "fetch",
-    "confirmLeadership",
-    "emptyFetchFrom",
-    "growth",
-    "offsets",
-    "firstOffset",
-    "tierOffsets",
-  ),
-  ...free("zoneFetch"),
+  ...free("fetch", "zoneFetch", "confirmLeadership", "emptyFetchFrom", "growth"),
+  ...free("offsets", "firstOffset", "tierOffsets"),
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
@@ -121,66 +103,39 @@ export const BROKER_COSTS: Costs<Broker> = {
   commitTransaction: START,
 };
 
-/** Costs of `broker.partitions`. */
-export const PARTITION_COSTS: Costs<PartitionChooser> = free(
-  "allOf",
-  "onlyOf",
-  "isKnown",
-  "forConnection",
-  "forKey",
-);
-
-/** Costs of `broker.groups`. ⛔ Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause. */
-export const GROUP_COSTS: Costs<Groups> = {
-  ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),
-  // A classic group writes its state when the last member leaves, and a share group writes nothing.
-  ...free("heartbeat", "leave", "shareHeartbeat"),
-  join: ([, { memberId }]) => memberId === "" ? COORDINATOR_START : COORDINATOR_FINISH,
-  sync: COORDINATOR_FINISH,
-  consumerHeartbeat: ([, { epoch }]) => epoch === 0 ? COORDINATOR_START : FREE,
-  commit: ([, , offsets]) => costOfCommit(offsets),
+/** Costs of each nested object of calls. */
+export const COMPONENT_COSTS: { [Name in keyof BrokerComponents]: Costs<Broker[Name]> } = {
+  partitions: free("allOf", "onlyOf", "isKnown", "forConnection", "forKey"),
+  // ⛔ Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
+  groups: {
+    ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),
+    // A classic group writes its state when the last member leaves, and a share group writes nothing.
+    ...free("heartbeat", "leave", "shareHeartbeat"),
+    join: ([, { memberId }]) => memberId === "" ? COORDINATOR_START : COORDINATOR_FINISH,
+    sync: COORDINATOR_FINISH,
+    consumerHeartbeat: ([, { epoch }]) => epoch === 0 ? COORDINATOR_START : FREE,
+    commit: ([, , offsets]) => costOfCommit(offsets),
+  },
+  transactions: {
+    list: FREE,
+    init: COORDINATOR_START,
+    addPartitions: COORDINATOR_START,
+    addOffsets: ([, { offsets }]) => costOfCommit(offsets),
+    end: COORDINATOR_FINISH,
+  },
+  transactionCalls: free("list", "describe", "pendingOf", "producers"),
+  tables: free("newest", "changed", "page", "partitionsWith"),
+  imports: free("append"),
+  queues: {
+    ...free("newLeaseHolder", "workerOf", "rejectionOf"),
+    ...free("settings", "configured", "explicitSettings"),
+    ...free("list", "reports", "unfinished", "deadLetters"),
+    take: START,
+    acknowledge: FINISH,
+    // ⛔ L3: these calls are never retried, so a rejection would waste a delivery attempt. They need no throttling,
+    // because each one reverts a `take` that was already throttled.
+    ...free("giveBack", "releaseAll"),
+  },
+  // A throttled superuser must still be able to raise its own quota.
+  users: free("list", "put"),
 };
-
-/** Costs of `broker.transactions`. */
-export const TRANSACTION_COSTS: Costs<Transactions> = {
-  list: FREE,
-  init: COORDINATOR_START,
-  addPartitions: COORDINATOR_START,
-  addOffsets: ([, { offsets }]) => costOfCommit(offsets),
-  end: COORDINATOR_FINISH,
-};
-
-/** Costs of `broker.transactionCalls`. */
-export const TRANSACTION_QUERY_COSTS: Costs<TransactionQueries> = free(
-  "list",
-  "describe",
-  "pendingOf",
-  "producers",
-);
-
-/** Costs of `broker.tables`. */
-export const TABLE_COSTS: Costs<TableCalls> = free("newest", "changed", "page", "partitionsWith");
-
-/** Costs of `broker.imports`. */
-export const IMPORT_COSTS: Costs<ImportCalls> = free("append");
-
-/** Costs of `broker.queues`. */
-export const QUEUE_COSTS: Costs<QueueCalls> = {
-  ...free(
-    "newLeaseHolder",
-    "workerOf",
-    "rejectionOf",
-    "settings",
-    "configured",
-    "explicitSettings",
-  ),
-  ...free("list", "reports", "unfinished", "deadLetters"),
-  take: START,
-  acknowledge: FINISH,
-  // ⛔ L3: these calls are never retried, so a rejection would waste a delivery attempt. They need no throttling,
-  // because each one reverts a `take` that was already throttled.
-  ...free("giveBack", "releaseAll"),
-};
-
-/** Costs of `broker.users`. A throttled superuser must still be able to raise its own quota. */
-export const USER_COSTS: Costs<Users> = free("list", "put");

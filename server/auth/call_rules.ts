@@ -8,26 +8,18 @@
 
 import {
   type Broker,
+  type BrokerComponents,
   changesSettings,
-  type Groups,
-  type ImportCalls,
   KAFKA_OFFSETS_TOPIC,
   type NewTopic,
-  type PartitionChooser,
-  type QueueCalls,
-  type TableCalls,
   type TopicDescription,
-  type TransactionQueries,
-  type Transactions,
   type UserChange,
-  type Users,
 } from "../broker/mod.ts";
 import {
   type AclBinding,
   aclsText,
   ForbiddenError,
   type Operation,
-  type TransactionalWrite,
   UnknownTopicError,
 } from "../common/mod.ts";
 import { GROUP_STATE } from "../features/groups/offsets/mod.ts";
@@ -54,7 +46,7 @@ export interface AuditedChange {
 }
 
 /** An entry in a rule table. */
-export type Rule<Args extends unknown[], Result, Call> =
+type Rule<Args extends unknown[], Result, Call> =
   & {
     /** Returns the changes to audit. Runs before the call, with the caller's broker. If absent, nothing is audited. */
     readonly audit?: (
@@ -77,8 +69,11 @@ export type Rule<Args extends unknown[], Result, Call> =
 // deno-lint-ignore no-explicit-any -- a constraint that every function satisfies
 type AnyCall = (...args: any[]) => any;
 
+/** A rule, for code that handles all calls alike. */
+export type AnyRule = Rule<unknown[], unknown, (...args: unknown[]) => unknown>;
+
 /** A rule table, with one rule for each method of `Calls`. */
-export type Rules<Calls> = {
+type Rules<Calls> = {
   readonly [Name in keyof Calls as Calls[Name] extends AnyCall ? Name : never]: Calls[Name] extends
     (...args: infer Args) => infer Result ? Rule<Args, Awaited<Result>, Calls[Name]> : never;
 };
@@ -93,14 +88,16 @@ const cluster = (operation: Operation) => (check: Authorizer) =>
 const served = (check: Authorizer) => check.requireLogin();
 const superuser = (check: Authorizer) => check.requireSuperuser();
 
-/** Sets the caller as `owner` in argument `index`, so that created resources count toward its per-user limits. */
-function owned(index: number) {
-  return <Args extends unknown[]>({ caller: { name: owner } }: Authorizer, args: Args): Args => {
-    const all = [...args];
-    all[index] = { ...all[index] as object, owner };
-    return all as Args;
-  };
+/** Returns the arguments, with `options` merged into the object at `index`. */
+function withOptions<Args extends unknown[]>(args: Args, index: number, options: object): Args {
+  const all = [...args];
+  all[index] = { ...all[index] as object, ...options };
+  return all as Args;
 }
+
+/** Sets the caller as `owner` in argument `index`, so that created resources count toward its per-user limits. */
+const owned = (index: number) => <Args extends unknown[]>({ caller }: Authorizer, args: Args) =>
+  withOptions(args, index, { owner: caller.name });
 
 const audited = (action: string, resource: string, details?: string): AuditedChange[] => [
   { action, resource, details },
@@ -108,13 +105,7 @@ const audited = (action: string, resource: string, details?: string): AuditedCha
 
 /** Rules of the broker's top-level calls. */
 export const BROKER_RULES: Rules<Broker> = {
-  put: {
-    needs(check, [partition]) {
-      check.must("write", "topic", partition);
-      return requireTopicOrCreateAcl(check, partition) ?? undefined;
-    },
-    passes: owned(2),
-  },
+  put: { needs: topicWriter, passes: owned(2) },
   maybePut: {
     by: (check) => (partition, values, waiter) =>
       check.may("write", "topic", partition) && check.broker.maybePut(partition, values, waiter),
@@ -124,13 +115,8 @@ export const BROKER_RULES: Rules<Broker> = {
   commitTransaction: {
     needs(check, [{ batches, group }]) {
       for (const { partition } of batches) check.must("write", "topic", partition);
-      if (group !== null) {
-        requireReadAcls(
-          check,
-          group.name,
-          group.positions.map((each) => each.partition),
-        );
-      }
+      if (group === null) return;
+      requireReadAcls(check, group.name, group.positions.map((each) => each.partition));
     },
     passes: owned(0),
   },
@@ -324,7 +310,7 @@ export const BROKER_RULES: Rules<Broker> = {
 };
 
 /** Rules of `broker.tables`. */
-export const TABLE_RULES: Rules<TableCalls> = {
+const TABLE_RULES: Rules<Broker["tables"]> = {
   newest: { needs: topic("read"), passes: owned(2) },
   changed: { needs: topic("read"), passes: owned(2) },
   page: { needs: topic("read"), passes: owned(1) },
@@ -333,7 +319,7 @@ export const TABLE_RULES: Rules<TableCalls> = {
 };
 
 /** Rules of `broker.imports`. Imported batches bypass the validation and quotas that apply to producers. */
-export const IMPORT_RULES: Rules<ImportCalls> = {
+const IMPORT_RULES: Rules<Broker["imports"]> = {
   begin: {
     needs: cluster("alter"),
     passes: owned(2),
@@ -344,7 +330,7 @@ export const IMPORT_RULES: Rules<ImportCalls> = {
 };
 
 /** Rules of `broker.partitions`. */
-export const PARTITION_RULES: Rules<PartitionChooser> = {
+const PARTITION_RULES: Rules<Broker["partitions"]> = {
   allOf: { needs: topic("describe") },
   onlyOf: { needs: topic("describe") },
   isKnown: { by: ({ broker }) => (name) => broker.partitions.isKnown(name) },
@@ -352,17 +338,11 @@ export const PARTITION_RULES: Rules<PartitionChooser> = {
   forConnection: {
     by: ({ broker }) => (name, connection) => broker.partitions.forConnection(name, connection),
   },
-  forKey: {
-    needs(check, [name]) {
-      check.must("write", "topic", name);
-      return requireTopicOrCreateAcl(check, name) ?? undefined;
-    },
-    passes: owned(1),
-  },
+  forKey: { needs: topicWriter, passes: owned(1) },
 };
 
 /** Rules of `broker.groups`. Routine consumer requests are not audited. */
-export const GROUP_RULES: Rules<Groups> = {
+const GROUP_RULES: Rules<Broker["groups"]> = {
   // Members look up the coordinator first. All groups have the same coordinator.
   coordinator: { needs: served },
   join: {
@@ -426,7 +406,7 @@ export const GROUP_RULES: Rules<Groups> = {
 };
 
 /** Rules of `broker.transactions`. */
-export const TRANSACTION_RULES: Rules<Transactions> = {
+const TRANSACTION_RULES: Rules<Broker["transactions"]> = {
   init: { needs: (check, [id]) => requireTransactionalId(check, id), passes: owned(1) },
   addPartitions: {
     by: (check) => async (producer, partitions) => {
@@ -453,7 +433,7 @@ export const TRANSACTION_RULES: Rules<Transactions> = {
 };
 
 /** Rules of `broker.transactionCalls`. */
-export const TRANSACTION_QUERY_RULES: Rules<TransactionQueries> = {
+const TRANSACTION_QUERY_RULES: Rules<Broker["transactionCalls"]> = {
   list: { needs: served, shows: visibleTransactions },
   describe: {
     needs: (check, [id]) => check.must("describe", "transaction", id),
@@ -491,22 +471,26 @@ function requireTransactionalId(check: Authorizer, transactionalId: string): voi
 
 const worker = (check: Authorizer, [{ queue, topic }]: [QueueName, ...unknown[]]) =>
   requireReadAcls(check, queue, [topic]);
+/** ⛔ Checks `write` on the source topic. Otherwise a caller could forge a dead letter and redrive it into that topic. */
+const withMayAppend = <Args extends [QueueName, ...unknown[]]>(check: Authorizer, args: Args) =>
+  withOptions(args, 1, { mayAppend: check.may("write", "topic", args[0].topic) });
+
 const auditedQueue = (action: string, { queue, topic }: QueueName, details = "") =>
   audited(action, queue, `topic=${topic} ${details}`.trim());
 
 /** Rules of `broker.queues`. A queue uses the ACLs of the group with the same name, as Kafka's share groups do. */
-export const QUEUE_RULES: Rules<QueueCalls> = {
+const QUEUE_RULES: Rules<Broker["queues"]> = {
   take: {
     by: (check) => async (request) => {
       const requireAcls = () =>
         requireReadAcls(check, request.queue, request.topics.map(({ topic }) => topic));
       requireAcls();
-      const { queues } = check.broker, owned = { ...request, owner: check.caller.name };
-      const acquired = await queues.take(owned);
+      const { queues } = check.broker;
+      const acquired = await queues.take(request);
       try {
         requireAcls(); // ACLs may have changed during the long poll
       } catch (error) {
-        await queues.giveBack(owned, acquired);
+        await queues.giveBack(request, acquired);
         throw error;
       }
       return acquired;
@@ -515,7 +499,6 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   giveBack: {
     needs: (check, [{ queue }, acquired]) =>
       requireReadAcls(check, queue, acquired.map(({ topic }) => topic)),
-    passes: (check, [taker, acquired]) => [{ ...taker, owner: check.caller.name }, acquired],
   },
   newLeaseHolder: { by: (check) => () => check.requireLogin().queues.newLeaseHolder() },
   workerOf: {
@@ -526,7 +509,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   acknowledge: { needs: worker },
   releaseAll: { needs: worker },
-  create: { needs: worker, passes: owned(1) },
+  create: { needs: worker },
   reset: {
     needs: worker,
     audit: ([target, offset]) =>
@@ -534,16 +517,12 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   redriveMessages: {
     needs: worker,
-    // ⛔ Check `write` on the source topic. Otherwise a caller could forge a dead letter and redrive it into that topic.
-    passes: (check, [name]) => [name, { mayAppend: check.may("write", "topic", name.topic) }],
+    passes: withMayAppend,
     audit: ([name]) => auditedQueue("redrive dead letters", name),
   },
   redriveSingle: {
     needs: worker,
-    passes: (
-      check,
-      [name, { deadLetterOffset }],
-    ) => [name, { deadLetterOffset, mayAppend: check.may("write", "topic", name.topic) }],
+    passes: withMayAppend,
     audit: ([name, { deadLetterOffset }]) =>
       auditedQueue("redrive dead letter", name, `offset=${deadLetterOffset}`),
   },
@@ -600,10 +579,8 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       const queues = await check.broker.queues.list({ queue: name });
       for (const { topic } of queues) check.must("read", "topic", topic);
     },
-    passes: (
-      { caller },
-      [name, changes],
-    ) => [name, changes, { owner: caller.name, chooser: caller.grantee }],
+    passes: ({ caller }, args) =>
+      withOptions(args, 2, { owner: caller.name, chooser: caller.grantee }),
     audit: ([name, changes]) => audited("alter queue", name, textOf(changes)),
   },
   delete: {
@@ -611,7 +588,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       check.must("delete", "group", queue);
       check.must("read", "topic", topic);
     },
-    passes: ({ caller }, [name, options]) => [name, { ...options, chooser: caller.grantee }],
+    passes: ({ caller }, args) => withOptions(args, 1, { chooser: caller.grantee }),
     audit: ([name]) => auditedQueue("delete queue", name),
   },
   list: {
@@ -631,7 +608,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
 };
 
 /** Rules of `broker.users`. Only superusers can list and change users. */
-export const USER_RULES: Rules<Users> = {
+const USER_RULES: Rules<Broker["users"]> = {
   list: { needs: cluster("alter") },
   put: {
     needs: superuser,
@@ -653,13 +630,29 @@ export const USER_RULES: Rules<Users> = {
   },
 };
 
+/** The rules of each nested object of calls. */
+export const COMPONENT_RULES: { [Name in keyof BrokerComponents]: Rules<Broker[Name]> } = {
+  tables: TABLE_RULES,
+  imports: IMPORT_RULES,
+  partitions: PARTITION_RULES,
+  groups: GROUP_RULES,
+  transactions: TRANSACTION_RULES,
+  transactionCalls: TRANSACTION_QUERY_RULES,
+  queues: QUEUE_RULES,
+  users: USER_RULES,
+};
+
+/** The names of the nested objects of calls. */
+export const COMPONENTS = Object.keys(COMPONENT_RULES) as readonly (keyof BrokerComponents)[];
+
 /**
- * Rejects if the topic doesn't exist and the caller lacks `create`. Returns `null` if no lookup is needed.
- * ⛔ Otherwise a text client's `PUT` could auto-create a topic without authorization.
+ * Requires `write` on the topic, and `create` if it doesn't exist. Returns a promise only if a lookup is needed.
+ * ⛔ Without the second check, a text client's `PUT` could auto-create a topic without authorization.
  */
-function requireTopicOrCreateAcl(check: Authorizer, name: string): Promise<void> | null {
+function topicWriter(check: Authorizer, [name]: [string, ...unknown[]]): Promise<void> | undefined {
   const { broker } = check;
-  if (check.may("create", "topic", name) || broker.partitions.isKnown(name)) return null;
+  check.must("write", "topic", name);
+  if (check.may("create", "topic", name) || broker.partitions.isKnown(name)) return undefined;
   return broker.describeTopic(topicOfPartition(name)).then((found) => {
     if (found === null) throw new UnknownTopicError(name);
   });
@@ -669,25 +662,19 @@ function openAppends(check: Authorizer): Broker["openAppends"] {
   return () => {
     const appends = check.broker.openAppends();
     const tag = writerTagOf(check.caller.name);
-    const rejectionOf = (partition: string, write?: TransactionalWrite) =>
-      check.rejectionOf("write", "topic", partition) ??
-        (write === undefined
-          ? null
-          : errorOf(() => requireTransactionalId(check, write.transactionalId)));
+    const begin: typeof appends.begin = (partition, batch, waiter, write) => {
+      const denial = check.rejectionOf("write", "topic", partition) ??
+        (write && errorOf(() => requireTransactionalId(check, write.transactionalId)));
+      setWriterTag(batch, tag);
+      if (denial) waiter.reject(denial);
+      else appends.begin(partition, batch, waiter, write);
+    };
     return {
-      append(partition, batch, write) {
-        const denial = rejectionOf(partition, write);
-        setWriterTag(batch, tag);
-        return denial === null ? appends.append(partition, batch, write) : Promise.reject(denial);
-      },
+      begin,
+      append: (partition, batch, write) =>
+        new Promise((resolve, reject) => begin(partition, batch, { resolve, reject }, write)),
       postpone: (partition) => appends.postpone(partition),
       startOffset: (partition) => appends.startOffset(partition),
-      begin(partition, batch, waiter, write) {
-        const denial = rejectionOf(partition, write);
-        setWriterTag(batch, tag);
-        if (denial === null) appends.begin(partition, batch, waiter, write);
-        else waiter.reject(denial);
-      },
     };
   };
 }

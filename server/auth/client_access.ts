@@ -143,7 +143,7 @@ export class ClientAccess {
    * @throws {UnauthenticatedError} if the password has changed since.
    */
   issueToken(password: Uint8Array, endMs: number): Promise<string> {
-    return this.#parts.control.issueToken(this.#caller.name, { endMs, password });
+    return this.#parts.control.tokens.issue(this.#caller.name, { endMs, password });
   }
 
   /**
@@ -168,20 +168,19 @@ export class ClientAccess {
         return control.credentialOf(user, name, mechanism);
       },
     });
-    const next = async (message: Uint8Array) => {
-      if (server.user === null) return firstResponse(server, message);
-      let response = message;
-      await this.#attempt(server.user, () => {
-        response = server.next(message);
-        return user === undefined ? null : control.callerOf(user);
-      });
-      return response;
-    };
     return {
       get isDone() {
         return server.isDone;
       },
-      next,
+      next: async (message) => {
+        if (server.user === null) return server.next(message);
+        let response = message;
+        await this.#attempt(server.user, () => {
+          response = server.next(message);
+          return user === undefined ? null : control.callerOf(user);
+        });
+        return response;
+      },
     };
   }
 
@@ -206,7 +205,10 @@ export class ClientAccess {
   ): Promise<void> {
     const { auditLog, client, control, loginThrottle } = this.#parts;
     await loginThrottle.delay(client, name);
-    const caller = await nullIfRejected(check);
+    const caller = await Promise.try(check).catch((error) => {
+      if (error instanceof ScramError) return null;
+      throw error;
+    });
     // A client that sends a password assumes that the cluster is secured, so reject it. Redis and Kafka do the same.
     if (caller === null && control.isOpen) throw new UnauthenticatedError(AUTHENTICATION_DISABLED);
     if (caller === null) {
@@ -229,23 +231,5 @@ export class ClientAccess {
       this.#caller = before;
       throw error;
     }
-  }
-}
-
-/** Returns the server-first message. The client is not authenticated yet. */
-function firstResponse(server: ScramServer, message: Uint8Array): Uint8Array {
-  try {
-    return server.next(message);
-  } catch (error) {
-    throw error instanceof ScramError ? new UnauthenticatedError(error.message) : error;
-  }
-}
-
-async function nullIfRejected<T>(check: () => T | Promise<T>): Promise<T | null> {
-  try {
-    return await check();
-  } catch (error) {
-    if (error instanceof ScramError) return null;
-    throw error;
   }
 }

@@ -22,6 +22,7 @@ import {
   SCRAM_SALT_BYTES,
   scramKeys,
   type ScramMechanism,
+  UnauthenticatedError,
 } from "../common/mod.ts";
 import type { ScramCredential } from "../metadata/mod.ts";
 
@@ -32,9 +33,7 @@ const DECODER = new TextDecoder();
 const ENCODER = new TextEncoder();
 
 /** The client's SCRAM message is malformed, or its proof is invalid. */
-export class ScramError extends Error {
-  override readonly name = "ScramError";
-}
+export class ScramError extends UnauthenticatedError {}
 
 /** Derives a credential from a salted password, which is what Kafka's admin tools send. */
 export function credentialOfSalted(
@@ -69,22 +68,22 @@ export async function clientKeyOf(
   return hmac(mechanism, salted, "Client Key");
 }
 
-/** Computes the `ClientProof` for the message `signed`. The proof doesn't reveal the key. */
+/** Computes the `ClientProof` for an `AuthMessage`. The proof doesn't reveal the key. */
 export function proofOf(
   { mechanism, storedKey }: ScramCredential,
   clientKey: Uint8Array,
-  signed: string,
+  authMessage: string,
 ): Uint8Array {
-  return hmac(mechanism, storedKey, signed).map((byte, i) => byte ^ clientKey[i]!);
+  return hmac(mechanism, storedKey, authMessage).map((byte, i) => byte ^ clientKey[i]!);
 }
 
-/** Verifies a `ClientProof` for the message `signed`. */
+/** Verifies a `ClientProof` for an `AuthMessage`. */
 export function isProof(
   { mechanism, storedKey }: ScramCredential,
   proof: Uint8Array,
-  signed: string,
+  authMessage: string,
 ): boolean {
-  const signature = hmac(mechanism, storedKey, signed);
+  const signature = hmac(mechanism, storedKey, authMessage);
   const clientKey = signature.map((byte, i) => byte ^ (proof[i] ?? 0));
   return isSame(hash(mechanism, clientKey), storedKey) && proof.length === signature.length;
 }
@@ -151,9 +150,9 @@ export class ScramServer {
     const { bare, clientNonce, header, user } = parseFirst(clientFirst);
     const credential = this.#parts.find(user);
     const nonce = clientNonce + this.#parts.nonce;
-    const serverFirst = `r=${nonce},s=${base64(credential.salt)},i=${credential.iterations}`;
-    const signed = `${bare},${serverFirst}`;
-    this.#first = { user, credential, header, clientNonce, nonce, signed };
+    const serverFirst = `r=${nonce},s=${credential.salt.toBase64()},i=${credential.iterations}`;
+    const authPrefix = `${bare},${serverFirst}`;
+    this.#first = { user, credential, header, clientNonce, nonce, authPrefix };
     return serverFirst;
   }
 
@@ -161,7 +160,7 @@ export class ScramServer {
     const match = /^c=([^,]*),r=([^,]*)(?:,[^,]*)*,p=([^,]*)$/.exec(clientFinal);
     if (this.#isDone || match === null) throw new ScramError("invalid SCRAM client-final message");
     const [, header, nonce, proof = ""] = match;
-    if (header !== base64(ENCODER.encode(first.header))) {
+    if (header !== ENCODER.encode(first.header).toBase64()) {
       throw new ScramError("channel binding is not supported");
     }
     // librdkafka before 2.6.1 prepends the client's nonce a second time.
@@ -169,13 +168,13 @@ export class ScramServer {
       throw new ScramError("SCRAM nonce mismatch");
     }
     const withoutProof = clientFinal.slice(0, clientFinal.lastIndexOf(",p="));
-    const signed = `${first.signed},${withoutProof}`;
+    const authMessage = `${first.authPrefix},${withoutProof}`;
     const { mechanism, serverKey } = first.credential;
-    if (!isProof(first.credential, Buffer.from(proof, "base64"), signed)) {
+    if (!isProof(first.credential, Buffer.from(proof, "base64"), authMessage)) {
       throw new ScramError("invalid password");
     }
     this.#isDone = true;
-    return `v=${base64(hmac(mechanism, serverKey, signed))}`;
+    return `v=${hmac(mechanism, serverKey, authMessage).toBase64()}`;
   }
 }
 
@@ -187,7 +186,7 @@ interface FirstMessages {
   readonly clientNonce: string;
   readonly nonce: string;
   /** The prefix of the `AuthMessage`, which both sides sign. */
-  readonly signed: string;
+  readonly authPrefix: string;
 }
 
 /** The GS2 header must specify no channel binding. An authorization id, if present, must equal the username. */
@@ -219,10 +218,6 @@ function hmac(mechanism: ScramMechanism, key: Uint8Array, text: string): Uint8Ar
 
 function hash(mechanism: ScramMechanism, bytes: Uint8Array): Uint8Array {
   return new Uint8Array(createHash(HASHES[mechanism]).update(bytes).digest());
-}
-
-function base64(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("base64");
 }
 
 function isSame(a: Uint8Array, b: Uint8Array): boolean {

@@ -57,9 +57,9 @@ export class SessionTokens {
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));
     const proof = bytesOf(encodedProof);
-    const signed = this.#messageToSign(`${end}.${encodedName}`);
+    const message = this.#messageToSign(`${end}.${encodedName}`);
     const credentials = await this.#parts.credentialsOf(name);
-    return credentials.some((credential) => isProof(credential, proof, signed)) ? name : null;
+    return credentials.some((credential) => isProof(credential, proof, message)) ? name : null;
   }
 
   /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */

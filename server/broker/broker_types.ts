@@ -4,14 +4,9 @@
  * @module
  */
 
-import type {
-  PartitionRow,
-  SettingChanges,
-  SettingValues,
-  TransactionalWrite,
-} from "../common/mod.ts";
+import type { PartitionRow, SettingChanges, SettingValues } from "../common/mod.ts";
 import type { Assignments } from "../metadata/mod.ts";
-import type { BatchWaiter } from "../partitions/mod.ts";
+import type { ConnectionAppends } from "../partitions/mod.ts";
 
 /** The readable offset range of a partition. */
 export interface TopicOffsets {
@@ -97,24 +92,4 @@ export interface NewTopic {
  * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call order, even if they
  * are forwarded or a segment rolls over between them. If one batch fails, all later pending batches fail too.
  */
-export interface OrderedAppends {
-  /**
-   * Appends one record batch. The caller must have validated its checksum and header. Resolves with the base offset when
-   * the batch is committed. The bytes are copied before the call returns. A transactional batch requires `write`.
-   */
-  append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
-  /** Callback variant of {@link append}, which saves a promise per batch. Never throws. */
-  begin(
-    partition: string,
-    batch: Uint8Array,
-    waiter: BatchWaiter,
-    write?: TransactionalWrite,
-  ): void;
-  /**
-   * Rejects further batches for the partition after one has failed with a retriable error, which preserves their order.
-   * Call the returned function when that error is sent to the client.
-   */
-  postpone(partition: string): () => void;
-  /** Returns the partition's log start offset from local metadata. */
-  startOffset(partition: string): number;
-}
+export type OrderedAppends = Pick<ConnectionAppends, keyof ConnectionAppends>;

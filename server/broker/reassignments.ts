@@ -8,7 +8,6 @@
  */
 
 import { majorityOf } from "../../raft/mod.ts";
-import type { Clock } from "../../world/mod.ts";
 import {
   explicitValueOf,
   InvalidAssignmentError,
@@ -19,7 +18,7 @@ import {
 import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
 import {
   isInternal,
-  type Metadata,
+  type MetadataState,
   openSegmentOf,
   type PartitionInfo,
   TOPIC_SETTINGS,
@@ -27,6 +26,7 @@ import {
 } from "../metadata/mod.ts";
 import { KAFKA_OFFSETS_TOPIC } from "./topic_admin.ts";
 import { listedReplicasOf } from "./topic_description.ts";
+import type { NodeContext } from "../features/mod.ts";
 
 /** The target of a reassignment. */
 export interface ReassignmentTarget {
@@ -60,151 +60,145 @@ export interface TopicReplication {
   readonly inProgress: readonly PartitionReassignment[];
 }
 
-/** Dependencies of {@link Reassignments}. */
-export interface ReassignmentsParts {
-  readonly clock: Clock;
-  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
-  readonly isUsable: (node: number) => boolean;
+type ReassignmentParts = Pick<NodeContext, "clock" | "isUsable" | "metadata">;
+
+/**
+ * Starts a reassignment, and resolves when the target is committed. Segments move in the background.
+ *
+ * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} before any change.
+ * @throws {RejectedError} if another client has concurrently reassigned or deleted the topic.
+ */
+export async function startReassignment(
+  { metadata }: ReassignmentParts,
+  name: string,
+  target: ReassignmentTarget,
+): Promise<void> {
+  await metadata.refresh();
+  const topic = findTopic(metadata.state, name);
+  if (topic === undefined) throw new UnknownTopicError(name);
+  const { assignments, replicationFactor } = target;
+  if (assignments !== null) validateAssignments(metadata.state, topic, target);
+  if (isInternal(topic.name)) validateOffsetsTopicChange(topic, target);
+  const isFactorChanged = replicationFactor !== topic.replicationFactor;
+  if (isFactorChanged) validateReplicationFactor(metadata.state, topic, replicationFactor);
+  const changed = changedAssignments(topic, target);
+  if (!isFactorChanged && changed.length === 0) return;
+  await metadata.propose({
+    kind: "reassignTopic",
+    topic: topic.name,
+    topicEpoch: topic.topicEpoch,
+    expectedReassignments: topic.reassignments,
+    replicationFactor,
+    assignments: changed,
+  });
 }
 
-/** Validates and proposes reassignments, and lists those in progress. The broker delegates to it. */
-export class Reassignments {
-  readonly #parts: ReassignmentsParts;
-
-  constructor(parts: ReassignmentsParts) {
-    this.#parts = parts;
-  }
-
-  /**
-   * Starts a reassignment, and resolves when the target is committed. Segments move in the background.
-   *
-   * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} before any change.
-   * @throws {RejectedError} if another client has concurrently reassigned or deleted the topic.
-   */
-  async begin(name: string, { assignments, replicationFactor }: ReassignmentTarget): Promise<void> {
-    const { metadata } = this.#parts;
-    await metadata.refresh();
-    const topic = this.#find(name);
-    if (topic === undefined) throw new UnknownTopicError(name);
-    const target = { assignments, replicationFactor };
-    if (assignments !== null) this.#validateAssignments(topic, { assignments, replicationFactor });
-    if (isInternal(topic.name)) validateOffsetsTopicChange(topic, target);
-    const isFactorChanged = replicationFactor !== topic.replicationFactor;
-    if (isFactorChanged) this.#validateReplicationFactor(topic, replicationFactor);
-    const changed = changedAssignments(topic, target);
-    if (!isFactorChanged && changed.length === 0) return;
-    await metadata.propose({
-      kind: "reassignTopic",
-      topic: topic.name,
-      topicEpoch: topic.topicEpoch,
-      expectedReassignments: topic.reassignments,
-      replicationFactor,
-      assignments: changed,
+/** Reports the named topics, skipping unknown ones. `null` selects all topics that were ever reassigned. */
+export async function listReassignments(
+  parts: ReassignmentParts,
+  names: readonly string[] | null,
+): Promise<readonly TopicReplication[]> {
+  const { clock, metadata } = parts;
+  // Tools poll right after their change, possibly on another node. Stale metadata would report completion.
+  await metadata.refresh();
+  const topics = names === null
+    ? metadata.state.topics.values().filter(({ reassignments }) => reassignments > 0).toArray()
+    : [...new Set(names)].flatMap((name) => findTopic(metadata.state, name) ?? []);
+  const reports: TopicReplication[] = [];
+  for (const { name, partitions, reassignments, replicationFactor } of topics) {
+    const inProgress: PartitionReassignment[] = [];
+    let assignedPartitions = 0;
+    await clock.turns.forEach(partitions, (partition) => {
+      if (partition.assigned !== undefined) assignedPartitions++;
+      const progress = reassignments > 0 ? progressOf(parts, partition) : null;
+      if (progress !== null) inProgress.push(progress);
     });
+    const topic = name === INTERNAL_OFFSETS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
+    reports.push({ topic, replicationFactor, assignedPartitions, inProgress });
   }
+  return reports;
+}
 
-  /** Reports the named topics, skipping unknown ones. `null` selects all topics that were ever reassigned. */
-  async list(names: readonly string[] | null): Promise<readonly TopicReplication[]> {
-    const { clock, metadata } = this.#parts;
-    // Tools poll right after their change, possibly on another node. Stale metadata would report completion.
-    await metadata.refresh();
-    const topics = names === null
-      ? metadata.state.topics.values().filter(({ reassignments }) => reassignments > 0).toArray()
-      : [...new Set(names)].flatMap((name) => this.#find(name) ?? []);
-    const reports: TopicReplication[] = [];
-    for (const { name, partitions, reassignments, replicationFactor } of topics) {
-      const inProgress: PartitionReassignment[] = [];
-      let assignedPartitions = 0;
-      await clock.turns.forEach(partitions, (partition) => {
-        if (partition.assigned !== undefined) assignedPartitions++;
-        const progress = reassignments > 0 ? this.#progressOf(partition) : null;
-        if (progress !== null) inProgress.push(progress);
-      });
-      const topic = name === INTERNAL_OFFSETS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
-      reports.push({ topic, replicationFactor, assignedPartitions, inProgress });
-    }
-    return reports;
-  }
+function findTopic({ topics }: MetadataState, name: string): TopicInfo | undefined {
+  if (isInternal(name)) return undefined;
+  return topics.get(name === KAFKA_OFFSETS_TOPIC ? INTERNAL_OFFSETS_TOPIC : name);
+}
 
-  #find(name: string): TopicInfo | undefined {
-    if (isInternal(name)) return undefined;
-    const { topics } = this.#parts.metadata.state;
-    return topics.get(name === KAFKA_OFFSETS_TOPIC ? INTERNAL_OFFSETS_TOPIC : name);
-  }
-
-  #validateReplicationFactor(
-    { name, replicationFactor: present, settings }: TopicInfo,
-    factor: number,
-  ): void {
-    const possible = this.#parts.metadata.state.replicasFor(REPLICATION_FACTOR_MAX);
-    if (factor < 1 || factor > Math.max(possible, present)) {
-      throw new InvalidReplicationFactorError(
-        `invalid replication factor ${factor} for topic ${name}: this cluster allows 1 to ${possible}`,
-      );
-    }
-    const inSync = explicitValueOf(TOPIC_SETTINGS.minInSyncReplicas, settings) ?? 1;
-    if (factor > present || inSync <= majorityOf(factor)) return;
+function validateReplicationFactor(
+  state: MetadataState,
+  { name, replicationFactor: present, settings }: TopicInfo,
+  factor: number,
+): void {
+  const possible = state.replicasFor(REPLICATION_FACTOR_MAX);
+  if (factor < 1 || factor > Math.max(possible, present)) {
     throw new InvalidReplicationFactorError(
-      `topic ${name} has min.insync.replicas=${inSync}, but a majority of ${factor} replicas is ` +
-        `${majorityOf(factor)}: lower that setting first`,
+      `invalid replication factor ${factor} for topic ${name}: this cluster allows 1 to ${possible}`,
     );
   }
+  const inSync = explicitValueOf(TOPIC_SETTINGS.minInSyncReplicas, settings) ?? 1;
+  if (factor > present || inSync <= majorityOf(factor)) return;
+  throw new InvalidReplicationFactorError(
+    `topic ${name} has min.insync.replicas=${inSync}, but a majority of ${factor} replicas is ` +
+      `${majorityOf(factor)}: lower that setting first`,
+  );
+}
 
-  #validateAssignments(
-    { name, partitions, replicationFactor: present }: TopicInfo,
-    { assignments, replicationFactor }: ReassignmentTarget & { assignments: object },
-  ): void {
-    const { draining, nodes: members } = this.#parts.metadata.state;
-    const seen = new Set<number>();
-    for (const { index, nodes } of assignments) {
-      if (partitions[index] === undefined) throw new UnknownTopicError(`${name}/${index}`);
-      if (seen.has(index)) {
-        throw new InvalidAssignmentError(`partition ${name}/${index} is listed twice`);
-      }
-      seen.add(index);
-      if (nodes.length !== replicationFactor || new Set(nodes).size !== nodes.length) {
-        throw new InvalidAssignmentError(
-          `the assignment of ${name}/${index} must list ${replicationFactor} distinct nodes: ` +
-            "all partitions of a topic have the same replication factor",
-        );
-      }
-      const missing = nodes.find((id) => !members.has(id) || draining.has(id));
-      if (missing === undefined) continue;
+function validateAssignments(
+  { draining, nodes: members }: MetadataState,
+  { name, partitions, replicationFactor: present }: TopicInfo,
+  { assignments, replicationFactor }: ReassignmentTarget,
+): void {
+  const seen = new Set<number>();
+  for (const { index, nodes } of assignments ?? []) {
+    if (partitions[index] === undefined) throw new UnknownTopicError(`${name}/${index}`);
+    if (seen.has(index)) {
+      throw new InvalidAssignmentError(`partition ${name}/${index} is listed twice`);
+    }
+    seen.add(index);
+    if (nodes.length !== replicationFactor || new Set(nodes).size !== nodes.length) {
       throw new InvalidAssignmentError(
-        `cannot assign ${name}/${index} to node ${missing}: ` +
-          (members.has(missing) ? "the node is being removed" : "the node does not exist"),
+        `the assignment of ${name}/${index} must list ${replicationFactor} distinct nodes: ` +
+          "all partitions of a topic have the same replication factor",
       );
     }
-    if (replicationFactor === 0) {
-      throw new InvalidAssignmentError(`the replica list for topic ${name} is empty`);
-    }
-    if (replicationFactor === present || seen.size === partitions.length) return;
+    const missing = nodes.find((id) => !members.has(id) || draining.has(id));
+    if (missing === undefined) continue;
     throw new InvalidAssignmentError(
-      `the replication factor applies to all partitions of ${name}: to change it from ${present} to ` +
-        `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
-        "or use walrus cli topics replication",
+      `cannot assign ${name}/${index} to node ${missing}: ` +
+        (members.has(missing) ? "the node is being removed" : "the node does not exist"),
     );
   }
+  if (replicationFactor === 0) {
+    throw new InvalidAssignmentError(`the replica list for topic ${name} is empty`);
+  }
+  if (replicationFactor === present || seen.size === partitions.length) return;
+  throw new InvalidAssignmentError(
+    `the replication factor applies to all partitions of ${name}: to change it from ${present} to ` +
+      `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
+      "or use walrus cli topics replication",
+  );
+}
 
-  /** Returns `null` if the partition is at its target. A replica that stands in for a down node counts as on target. */
-  #progressOf(partition: PartitionInfo): PartitionReassignment | null {
-    const { isUsable, metadata: { state } } = this.#parts;
-    const { assigned, index, segments, topic: { replicationFactor } } = partition;
-    const open = openSegmentOf(partition).replicas, wanted = state.replicasFor(replicationFactor);
-    const isAssignable = assigned?.every((id) => isUsable(id) && !state.draining.has(id));
-    const count = Math.max(wanted, Math.min(open.length, replicationFactor));
-    const target = isAssignable ? assigned! : listedReplicasOf(partition, state).slice(0, count);
-    const lacking = segments.filter(({ length, replicas }) =>
-      length !== null && replicas.length > 0 && replicas.length < wanted
-    );
-    const adding = target.filter((id) =>
-      !open.includes(id) || lacking.some(({ replicas }) => !replicas.includes(id))
-    );
-    const removing = open.filter((id) => !target.includes(id));
-    if (adding.length + removing.length === 0) return null;
-    const replicas = [...target, ...removing];
-    return { partition: index, replicas, adding, removing, segmentsToCopy: lacking.length };
-  }
+/** Returns `null` if the partition is at its target. A replica that stands in for a down node counts as on target. */
+function progressOf(
+  { isUsable, metadata: { state } }: ReassignmentParts,
+  partition: PartitionInfo,
+): PartitionReassignment | null {
+  const { assigned, index, segments, topic: { replicationFactor } } = partition;
+  const open = openSegmentOf(partition).replicas, wanted = state.replicasFor(replicationFactor);
+  const isAssignable = assigned?.every((id) => isUsable(id) && !state.draining.has(id));
+  const count = Math.max(wanted, Math.min(open.length, replicationFactor));
+  const target = isAssignable ? assigned! : listedReplicasOf(partition, state).slice(0, count);
+  const lacking = segments.filter(({ length, replicas }) =>
+    length !== null && replicas.length > 0 && replicas.length < wanted
+  );
+  const adding = target.filter((id) =>
+    !open.includes(id) || lacking.some(({ replicas }) => !replicas.includes(id))
+  );
+  const removing = open.filter((id) => !target.includes(id));
+  if (adding.length + removing.length === 0) return null;
+  const replicas = [...target, ...removing];
+  return { partition: index, replicas, adding, removing, segmentsToCopy: lacking.length };
 }
 
 /** Returns the assignments that differ from the current ones, for the metadata command. */

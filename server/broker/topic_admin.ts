@@ -33,7 +33,6 @@ import {
   type Assignments,
   type Command,
   type CommandOf,
-  type FirstNodes,
   isCompacted,
   isFolded,
   isInternal,
@@ -41,7 +40,6 @@ import {
   type Metadata,
   MetadataState,
   openSegmentOf,
-  type PartitionInfo,
   segmentAt,
   TOPIC_SETTINGS,
   type TopicIds,
@@ -57,6 +55,7 @@ import {
   validateSettingsConsistency,
   withSettings,
 } from "./topic_settings.ts";
+import type { Placer } from "../cluster/placement/mod.ts";
 
 /** A command with at least this many partitions blocks all nodes long enough to affect client latency. */
 const MANY_PARTITIONS = 1000;
@@ -74,16 +73,7 @@ export interface TopicAdminParts {
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
   defaults: Pick<NodeSettings, "get" | "ofNewTopics">;
-  /** Places the first segment of each new partition. See `Placer`. */
-  placeFirst: (
-    wanted: {
-      name: string;
-      partitions: number;
-      replicationFactor: number;
-      topic?: TopicInfo;
-      assigned?: Assignments | undefined;
-    },
-  ) => FirstNodes[];
+  placer: Pick<Placer, "placeFirst">;
   /** Fetches the high watermark from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
   /** The node's memory budget, in bytes. It limits the partitions that clients create through this node. */
@@ -128,11 +118,13 @@ export class TopicAdmin {
     { authorize, owner = "" }: RegisterOptions = {},
   ): Promise<void> {
     // `propose` resolves after the command is applied locally, so each iteration reads current metadata.
-    for (let known = await this.#refreshAndFind(topic);; known = this.#known(topic)) {
+    for (let known = await this.#refreshAndFind(topic);; known = this.#findLocally(topic)) {
       if (known === undefined) {
         authorize?.("create");
         // Another client may create it first with other settings, or delete it again, so check again.
-        await this.#create(this.creation(topic, { owner, partitions: partitions ?? 1, settings }));
+        await this.#proposeCreation(
+          this.creation(topic, { owner, partitions: partitions ?? 1, settings }),
+        );
         continue;
       }
       validateReadOnlySettings(known, settings);
@@ -141,9 +133,9 @@ export class TopicAdmin {
       if (count > known.partitions.length || changesSettings(settingsOf(known), settings)) {
         authorize?.("alter");
       }
-      await this.#change(known, settings);
-      if (count > known.partitions.length) await this.#add(known, count);
-      const now = this.#known(topic);
+      await this.#proposeSettings(known, settings);
+      if (count > known.partitions.length) await this.#proposePartitions(known, count);
+      const now = this.#findLocally(topic);
       if (now?.topicEpoch === known.topicEpoch && now.partitions.length >= count) return;
     }
   }
@@ -168,8 +160,8 @@ export class TopicAdmin {
       state.apply(command, []);
       return state.topics.get(topic)!;
     }
-    await this.#create(command);
-    const made = this.#known(topic);
+    await this.#proposeCreation(command);
+    const made = this.#findLocally(topic);
     if (made === undefined) throw new UnknownTopicError(topic);
     // Another client may have won the race. An identical topic counts as success.
     if (!matchesCommand(made, command)) throw new TopicExistsError(topic);
@@ -182,12 +174,12 @@ export class TopicAdmin {
     { create = false, owner = "" } = {},
   ): Promise<TopicInfo | undefined> {
     if (isInternal(topic)) return undefined;
-    const known = this.#known(topic) ?? await this.#refreshAndFind(topic);
+    const known = this.#findLocally(topic) ?? await this.#refreshAndFind(topic);
     const { defaults } = this.#parts;
     if (known !== undefined || !create || !defaults.get("autoCreateTopics")) return known;
     const partitions = defaults.get("numPartitions");
-    await this.#create(this.creation(topic, { owner, partitions, settings: {} }));
-    return this.#known(topic);
+    await this.#proposeCreation(this.creation(topic, { owner, partitions, settings: {} }));
+    return this.#findLocally(topic);
   }
 
   /** Increases the topic's partition count to `count`. */
@@ -202,8 +194,8 @@ export class TopicAdmin {
     if (validateOnly) return this.#requireCapacity(known, count - known.partitions.length);
     // The command has no effect if another client adds partitions first.
     for (let now: TopicInfo | undefined = known; now.partitions.length < count;) {
-      await this.#add(now, count, assigned);
-      now = this.#known(topic);
+      await this.#proposePartitions(now, count, assigned);
+      now = this.#findLocally(topic);
       if (now?.topicEpoch !== known.topicEpoch) throw new UnknownTopicError(topic);
     }
   }
@@ -216,25 +208,30 @@ export class TopicAdmin {
   ): Promise<void> {
     const known = await this.#mustFind(topic);
     validateReadOnlySettings(known, settings);
-    await this.#change(known, settings, options);
+    await this.#proposeSettings(known, settings, options);
   }
 
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
   async delete(topic: string, topicId: string | null): Promise<void> {
+    const { metadata, topicIds } = this.#parts;
     const known = await this.#refreshAndFind(topic);
-    if (known === undefined || isInternal(topic) || !this.#hasId(known, topicId)) return;
-    await this.#propose({ kind: "deleteTopic", topic, topicEpoch: known.topicEpoch });
+    if (known === undefined || isInternal(topic)) return;
+    if (topicId !== null && topicIds.of(known) !== topicId) return;
+    await metadata.propose({ kind: "deleteTopic", topic, topicEpoch: known.topicEpoch });
   }
 
   /** Advances the log start offset to exactly `offset`, and returns the resulting log start offset. */
   async deleteRecords(name: string, offset: number): Promise<number> {
-    const partition = await this.#mustFindPartition(name);
+    const { endOf, metadata } = this.#parts;
+    await metadata.refresh();
+    const partition = metadata.state.partitions.get(name);
+    if (partition === undefined || isInternal(name)) throw new UnknownTopicError(name);
     if (offset > logStartOffsetOf(partition)) {
       // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in sealed segments
       // are committed, so the leader need not be queried for them. A user can thus free space even when all disks are
       // full and the partition has no leader.
       const { baseOffset } = openSegmentOf(partition);
-      const end = offset <= baseOffset ? baseOffset : await this.#parts.endOf(name);
+      const end = offset <= baseOffset ? baseOffset : await endOf(name);
       if (offset > end) {
         const text = `offset ${offset} exceeds the high watermark ${end} of ${name}`;
         throw new OffsetOutOfRangeError(text);
@@ -242,14 +239,14 @@ export class TopicAdmin {
       // The segment number lets the state machine detect a concurrent deletion of the partition.
       const entry = segmentAt(partition, offset);
       const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
-      await this.#propose({ ...trim, firstOffset: offset });
+      await metadata.propose({ ...trim, firstOffset: offset });
       // The entry may be a range of offloaded segments (a folded range). If that range was concurrently trimmed or
       // split, its segment number now covers fewer offsets, and the trim must be retried.
-      const now = this.#parts.metadata.state.partitions.get(name);
+      const now = metadata.state.partitions.get(name);
       const isShort = now?.topicEpoch === partition.topicEpoch && logStartOffsetOf(now) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
     }
-    return logStartOffsetOf(this.#parts.metadata.state.partitions.get(name) ?? partition);
+    return logStartOffsetOf(metadata.state.partitions.get(name) ?? partition);
   }
 
   /**
@@ -265,13 +262,13 @@ export class TopicAdmin {
     );
   }
 
-  #known(topic: string): TopicInfo | undefined {
+  #findLocally(topic: string): TopicInfo | undefined {
     return this.#parts.metadata.state.topics.get(topic);
   }
 
   async #refreshAndFind(topic: string): Promise<TopicInfo | undefined> {
     await this.#parts.metadata.refresh();
-    return this.#known(topic);
+    return this.#findLocally(topic);
   }
 
   async #mustFind(topic: string): Promise<TopicInfo> {
@@ -280,18 +277,7 @@ export class TopicAdmin {
     return known;
   }
 
-  async #mustFindPartition(name: string): Promise<PartitionInfo> {
-    await this.#refreshAndFind(name);
-    const partition = this.#parts.metadata.state.partitions.get(name);
-    if (partition === undefined || isInternal(name)) throw new UnknownTopicError(name);
-    return partition;
-  }
-
-  #hasId(topic: TopicInfo, id: string | null): boolean {
-    return id === null || this.#parts.topicIds.of(topic) === id;
-  }
-
-  #create(command: CommandOf<"createTopic">): Promise<void> {
+  #proposeCreation(command: CommandOf<"createTopic">): Promise<void> {
     const { owner, partitions, topic: name } = command;
     return this.#proposeWithinLimits(command, { name, owner }, partitions.length);
   }
@@ -313,7 +299,7 @@ export class TopicAdmin {
     this.#requireMemory(topic, partitions);
     this.#proposed += partitions;
     try {
-      await this.#propose(command).finally(() => this.#proposed -= partitions);
+      await this.#parts.metadata.propose(command).finally(() => this.#proposed -= partitions);
     } catch (error) {
       // Another client may have used up the capacity.
       if (error instanceof RejectedError) this.#requireCapacity(topic, partitions);
@@ -347,10 +333,6 @@ export class TopicAdmin {
     this.#requireMemory(topic, partitions);
   }
 
-  #propose(command: Command): Promise<void> {
-    return this.#parts.metadata.propose(command);
-  }
-
   /** Builds the command that creates the topic. Throws if the specification is invalid or exceeds a limit. */
   creation(
     topic: string,
@@ -363,7 +345,7 @@ export class TopicAdmin {
       settings: SettingChanges;
     },
   ): CommandOf<"createTopic"> {
-    const { defaults, metadata, placeFirst } = this.#parts;
+    const { defaults, metadata, placer } = this.#parts;
     const replicationFactor = Number(
       settings["replication.factor"] ?? defaults.get("replicationFactor"),
     );
@@ -390,18 +372,18 @@ export class TopicAdmin {
       topic,
       replicationFactor,
       durability: settings["fsync"] ? DURABILITY.decode(settings["fsync"]) : null,
-      partitions: placeFirst({ assigned, name: topic, partitions, replicationFactor }),
+      partitions: placer.placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
       settings: withSettings(inherited, settings),
       owner,
     };
   }
 
-  async #add(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
+  async #proposePartitions(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
     const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
     validatePartitionCount(count);
     this.#requireCapacity(topic, count - from);
-    const partitions = this.#parts.placeFirst({
+    const partitions = this.#parts.placer.placeFirst({
       assigned: assigned?.slice(from - count),
       name,
       partitions: count - from,
@@ -415,20 +397,18 @@ export class TopicAdmin {
     this.#parts.logger.log("warn", COMPACTED_PARTITIONS_WARNING, fields);
   }
 
-  async #change(
+  async #proposeSettings(
     topic: TopicInfo,
     requested: SettingChanges,
     { validateOnly }: ChangeOptions = {},
   ): Promise<void> {
-    validateMinInSyncReplicas(
-      requested,
-      this.#parts.metadata.state.replicasFor(topic.replicationFactor),
-    );
+    const { metadata } = this.#parts;
+    validateMinInSyncReplicas(requested, metadata.state.replicasFor(topic.replicationFactor));
     const { topicEpoch, name, settings: before } = topic;
     const settings = withSettings(before, requested);
     validateSettingsConsistency(settings);
     if (validateOnly || !changesSettings(before, requested)) return;
-    await this.#propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
+    await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
   }
 }
 
@@ -464,7 +444,7 @@ const NAME = /^[A-Za-z0-9._-]{1,249}$/;
 /** URL parsers treat "." and ".." as path segments. */
 const RESERVED: readonly string[] = [".", "..", KAFKA_OFFSETS_TOPIC];
 
-/** Whether the topic name is valid in all protocols. Topics from older versions may have other names. */
+/** Whether the topic name is valid in all protocols. */
 export function isValidInAllProtocols(name: string): boolean {
   return NAME.test(name) && !RESERVED.includes(name);
 }

@@ -42,7 +42,9 @@ function setUp({ autoCreatePartitions = 1, end = 10, memoryBytes = MEMORY_BYTES_
     metadata,
     topicIds: new TopicIds("00000000-0000-4000-8000-000000000000"),
     defaults: new NodeSettings(config as NodeConfig, metadata),
-    placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
+    placer: {
+      placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
+    },
     endOf: () => Promise.resolve(end),
     memoryBytes,
   });

@@ -15,25 +15,19 @@ import {
   countRecords,
   type Crc32c,
   type Log,
-  type LogStore,
   RecordBatchBuilder,
   RecordReader,
 } from "../../storage/mod.ts";
-import { type Clock, type Random, sleep, type Timer } from "../../world/mod.ts";
+import { sleep, type Timer } from "../../world/mod.ts";
 import { OutcomeUnknownError, RejectedError, TopicExistsError } from "../common/mod.ts";
 import { addGap } from "../features/compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
 import { decodeBatchHeader, isTimestamp, plainBatch } from "../records/mod.ts";
-import {
-  type CommandOf,
-  isInternal,
-  type Metadata,
-  partitionName,
-  segmentBytesOf,
-} from "../metadata/mod.ts";
+import { type CommandOf, isInternal, partitionName, segmentBytesOf } from "../metadata/mod.ts";
 import { openSegmentLog, parseSegmentLogName, wallStamp } from "../replication/mod.ts";
 import type { NewTopic, Owned } from "./broker_types.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
+import type { NodeContext } from "../features/mod.ts";
 
 /** Import generations range from this value to twice this value. Compaction generations start at 1. */
 const GENERATION_MIN = 2 ** 30;
@@ -48,16 +42,10 @@ const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 
 /** Dependencies of {@link TopicImports}. */
-export interface TopicImportsParts {
-  readonly nodeId: number;
+export interface TopicImportsParts
+  extends
+    Pick<NodeContext, "clock" | "config" | "crc32c" | "metadata" | "nodeId" | "random" | "store"> {
   readonly admin: Pick<TopicAdmin, "creation">;
-  readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
-  readonly store: LogStore;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly crc32c: Crc32c;
-  /** Default segment size, for topics without `segment.bytes`. */
-  readonly segmentBytes: number;
 }
 
 /** Log records to import, without control records. Gap records and skipped offsets become gaps. */
@@ -161,8 +149,8 @@ export class TopicImports {
         `the import of ${creation.topic}/${index} has a request in flight: wait for its response`,
       );
     }
-    const { crc32c, segmentBytes, store } = this.#parts, { logs } = partition;
-    const bytesMax = segmentBytesOf(creation, segmentBytes);
+    const { config, crc32c, store } = this.#parts, { logs } = partition;
+    const bytesMax = segmentBytesOf(creation, config.maxSegmentBytes);
     const logsLeft = SEGMENTS_MAX - running.segmentCount;
     const parts = splitIntoLogs({ bytes, offset }, { partition, bytesMax, crc32c, logsLeft });
     for (const { isNewLog, records, timestampMsMax } of parts) {

@@ -16,7 +16,13 @@ import {
   type ScramMechanism,
   type UserReport,
 } from "../common/mod.ts";
-import type { Metadata, ScramCredential, UserCommand, UserInfo } from "../metadata/mod.ts";
+import type {
+  CommandOf,
+  Metadata,
+  ScramCredential,
+  UserCommand,
+  UserInfo,
+} from "../metadata/mod.ts";
 
 /** Length of the cluster-wide secret that metadata stores with the users, in bytes. */
 const SECRET_BYTES = 32;
@@ -52,7 +58,7 @@ export class UserAdmin {
 
   /** Lists all users, and all other principals that have ACLs. */
   async list(): Promise<readonly UserReport[]> {
-    await this.#refresh();
+    await this.#parts.metadata.refresh();
     const { byName, acls } = this.#parts.metadata.state.users;
     return [...new Set([...byName.keys(), ...acls.keys()])].sort().map((name) =>
       this.#reportOf(name)
@@ -86,38 +92,27 @@ export class UserAdmin {
     if (wrong !== undefined) {
       throw new InvalidSettingError(`invalid quota ${wrong}: expected a positive integer`);
     }
-    const salt = credentials?.find(({ salt }) => salt.length > SALT_BYTES_MAX)?.salt;
-    if (salt !== undefined) {
-      const text =
-        `the SCRAM salt of ${salt.length} bytes exceeds the limit of ${SALT_BYTES_MAX} bytes`;
-      throw new InvalidSettingError(text);
-    }
-    const invalidIterations = credentials?.map(({ iterations }) => iterations)
-      .find((iterations) => iterations < 1 || iterations > ITERATIONS_MAX);
-    if (invalidIterations !== undefined) {
-      const text = `invalid iteration count ${invalidIterations}: expected 1 to ${ITERATIONS_MAX}`;
-      throw new InvalidSettingError(text);
-    }
+    credentials?.forEach(validateCredential);
     const derived = password === undefined ? credentials : await this.#derive(password);
     const expectedVersion = mustBeNew ? 0 : null;
-    await this.#put(name, { credentials: derived, quota, expectedVersion });
+    await this.#put(name, { credentials: derived ?? null, quota: quota ?? null, expectedVersion });
     return this.#reportOf(name);
   }
 
   /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
-    await this.#refresh();
-    const known = this.#parts.metadata.state.users.byName.get(name);
+    await this.#parts.metadata.refresh();
+    const known = this.#user(name);
     const left = known?.credentials.filter((credential) => credential.mechanism !== mechanism);
     if (known === undefined || left!.length === known.credentials.length) {
       throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
     }
-    await this.#put(name, { credentials: left, expectedVersion: known.version });
+    await this.#put(name, { credentials: left!, quota: null, expectedVersion: known.version });
   }
 
   /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
   async remove(name: string): Promise<void> {
-    await this.#refresh();
+    await this.#parts.metadata.refresh();
     const { byName, acls } = this.#parts.metadata.state.users;
     const wasThere = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
@@ -133,24 +128,18 @@ export class UserAdmin {
     name: string,
     { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
   ): Promise<UserReport> {
-    await this.#propose({ kind: "alterAcls", user: name, add, remove });
+    await this.#parts.metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
   }
 
   #put(
     name: string,
-    { credentials = null, expectedVersion, quota = null }: {
-      credentials?: readonly ScramCredential[] | null | undefined;
-      quota?: Quota | null | undefined;
-      expectedVersion: number | null;
-    },
+    change: Pick<CommandOf<"putUser">, "credentials" | "expectedVersion" | "quota">,
   ): Promise<void> {
+    const { credentials } = change;
     const secret = this.#randomBytes(SECRET_BYTES);
     const isDone = () => credentials !== null && hasKeys(this.#user(name), credentials);
-    return this.#proposeOnce(
-      { kind: "putUser", name, credentials, quota, secret, expectedVersion },
-      isDone,
-    );
+    return this.#proposeOnce({ kind: "putUser", name, secret, ...change }, isDone);
   }
 
   #user(name: string): UserInfo | undefined {
@@ -164,7 +153,7 @@ export class UserAdmin {
    */
   async #proposeOnce(command: UserCommand, isDone: () => boolean): Promise<void> {
     try {
-      await this.#propose(command);
+      await this.#parts.metadata.propose(command);
     } catch (error) {
       if (!(error instanceof RejectedError) || !isDone()) throw error;
     }
@@ -185,13 +174,18 @@ export class UserAdmin {
   #randomBytes(count: number): Uint8Array {
     return Uint8Array.from({ length: count }, () => this.#parts.random.below(256));
   }
+}
 
-  #refresh(): Promise<void> {
-    return this.#parts.metadata.refresh();
+/** @throws {InvalidSettingError} */
+function validateCredential({ iterations, salt }: ScramCredential): void {
+  if (salt.length > SALT_BYTES_MAX) {
+    throw new InvalidSettingError(
+      `the SCRAM salt of ${salt.length} bytes exceeds the limit of ${SALT_BYTES_MAX} bytes`,
+    );
   }
-
-  #propose(command: UserCommand): Promise<void> {
-    return this.#parts.metadata.propose(command);
+  if (iterations < 1 || iterations > ITERATIONS_MAX) {
+    const text = `invalid iteration count ${iterations}: expected 1 to ${ITERATIONS_MAX}`;
+    throw new InvalidSettingError(text);
   }
 }
 

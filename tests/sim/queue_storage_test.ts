@@ -265,7 +265,7 @@ Deno.test("A user's pending messages stay within its memory share, and its queue
   await wait(100);
   const takeAs = async (owner: string, queue: string) => {
     await call(({ queues }) =>
-      queues.create({ queue, topic: "t" }, { isShareGroup: false, owner })
+      queues.create({ queue, topic: "t", owner }, { isShareGroup: false })
     );
     return (await take("a", 2000, queue)).length;
   };

@@ -259,10 +259,9 @@ export class Queues {
     const targets: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
       const info = this.#find({ queue, topic }) ??
-        await this.#create({ queue, topic }, {
+        await this.#create({ queue, topic, owner }, {
           isShareGroup: !isPortable,
           isExplicit: false,
-          owner,
         });
       for (const node of this.#leadersOf(topic, partitions)) {
         targets.push({ node, info, partitions });
@@ -525,13 +524,10 @@ export class Queues {
   }
 
   /** Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects Kafka's defaults. */
-  async create(
-    name: QueueName,
-    { isShareGroup, owner = "" }: { isShareGroup: boolean } & Owned,
-  ): Promise<void> {
+  async create(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): Promise<void> {
     await this.#parts.routes.refresh("the queue may have been deleted");
     const info = this.#find(name) ??
-      await this.#create(name, { isShareGroup, isExplicit: true, owner });
+      await this.#create(name, { isShareGroup, isExplicit: true });
     if (isShareGroup || info.fromMs !== null) return;
     // ⛔ The caller expects all later messages to be delivered, so every leader must record its start offset now. A
     // leader that does so later can only estimate the offset from timestamps.
@@ -544,12 +540,8 @@ export class Queues {
   }
 
   async #create(
-    { queue: name, topic }: QueueName,
-    { isExplicit, isShareGroup, owner }: {
-      isExplicit: boolean;
-      isShareGroup: boolean;
-      owner: string;
-    },
+    { owner = "", queue: name, topic }: QueueName,
+    { isExplicit, isShareGroup }: { isExplicit: boolean; isShareGroup: boolean },
   ): Promise<QueueInfo> {
     const { clock, dates, logger, routes } = this.#parts;
     const validateAutoCreate = () => {
