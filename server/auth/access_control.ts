@@ -230,8 +230,8 @@ export class AccessControl {
   /** Returns the caller for an authenticated user, or `null` if the password changed during authentication. */
   callerOf({ name, version }: UserInfo): BrokerCaller | null {
     if (this.findUser(name)?.version !== version) return null;
-    const known = this.#callers.get(name);
-    if (known?.version === version) return known;
+    const cached = this.#callers.get(name);
+    if (cached?.version === version) return cached;
     const caller = new UserCaller({ name, version }, this.#parts);
     this.#callers.set(name, caller);
     return caller;

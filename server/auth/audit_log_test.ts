@@ -17,14 +17,14 @@ function audited(broker: Partial<Broker>) {
       void lines.push([message, fields?.["resource"], fields?.["details"], fields?.["result"]]),
   };
   const logs = { name: "logs", partitions: [{}], settings: {} };
-  const known = {
+  const calls = {
     describeTopic: (name: string) =>
       Promise.resolve(name === "logs" ? fake<TopicDescription>(logs) : null),
     partitions: { isKnown: (name: string) => name === "logs" },
     ...broker,
   };
   const client = { client: "10.0.0.7:1", log: new AuditLog(logger, new SimClock()), user: "alice" };
-  return { lines, broker: auditedBroker(fake<Broker>(known), client) };
+  return { lines, broker: auditedBroker(fake<Broker>(calls), client) };
 }
 
 Deno.test("auditedBroker() records a REGISTER only if it changes something", async () => {

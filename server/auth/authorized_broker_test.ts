@@ -370,10 +370,10 @@ Deno.test("authorizedBroker() doesn't auto-create topics for a producer that may
 });
 
 Deno.test("authorizedBroker().register() requires the alter ACL only if it changes the topic", async () => {
-  const known = { partitions: [1, 2], settings: { "retention.ms": "5" } };
+  const existing = { partitions: [1, 2], settings: { "retention.ms": "5" } };
   const inner: Broker = new Proxy(recording([]), {
     get: (target, name: keyof Broker) =>
-      name === "describeTopic" ? () => Promise.resolve(known) : target[name],
+      name === "describeTopic" ? () => Promise.resolve(existing) : target[name],
   });
   const broker = authorizedBroker(inner, callerWith([aclFor("write", "logs")]));
   await broker.register("logs");
@@ -396,10 +396,10 @@ Deno.test("authorizedBroker().register() requires the alter ACL only if it chang
 
 Deno.test("authorizedBroker() denies the committed offsets of unauthorized topics and returns the others", async () => {
   const position = { offset: 7, commitMetadata: null };
-  const asked: unknown[] = [];
+  const received: unknown[] = [];
   const groups = {
     fetchOffsets: (_: string, partitions: readonly string[]) => {
-      asked.push(partitions);
+      received.push(partitions);
       return Promise.resolve(new Map(partitions.map((name) => [name, position])));
     },
   };
@@ -409,7 +409,7 @@ Deno.test("authorizedBroker() denies the committed offsets of unauthorized topic
   const acls = [aclFor("read", "logs"), aclFor("read", "billing", "group")];
   const broker = authorizedBroker(inner, callerWith(acls));
   const found = await broker.groups.fetchOffsets("billing", ["secret", "logs/1", "secret/1"]);
-  assert.deepEqual(asked, [["logs/1"]]);
+  assert.deepEqual(received, [["logs/1"]]);
   assert.equal(found.get("logs/1"), position);
   for (const name of ["secret", "secret/1"]) assert.ok(found.get(name) instanceof ForbiddenError);
 });
@@ -439,10 +439,10 @@ Deno.test("authorizedBroker() also names the next ACL that a denied consumer wil
 
 Deno.test("authorizedBroker().register() doesn't let the create ACL alter an existing topic", async () => {
   const reached: string[] = [];
-  const known = { partitions: [1], settings: {} };
+  const existing = { partitions: [1], settings: {} };
   const inner: Broker = new Proxy(recording(reached), {
     get: (target, name: keyof Broker) =>
-      name === "describeTopic" ? () => Promise.resolve(known) : target[name],
+      name === "describeTopic" ? () => Promise.resolve(existing) : target[name],
   });
   const broker = authorizedBroker(inner, callerWith([aclFor("create", "", "cluster")]));
   const settings = { "retention.entries": "1" };
@@ -467,9 +467,9 @@ Deno.test("authorizedBroker() commits a one-shot transaction only if every opera
 });
 
 Deno.test("authorizedBroker() requires the write ACL to append a dead letter's message again", async () => {
-  const asked: unknown[] = [];
+  const received: unknown[] = [];
   const queues = {
-    redriveMessages: (_: unknown, options: unknown) => Promise.resolve(asked.push(options)),
+    redriveMessages: (_: unknown, options: unknown) => Promise.resolve(received.push(options)),
   };
   const inner = new Proxy(recording([]), {
     get: (target, name: keyof Broker) => name === "queues" ? queues : target[name],
@@ -480,7 +480,7 @@ Deno.test("authorizedBroker() requires the write ACL to append a dead letter's m
       mayAppend: true,
     });
   }
-  assert.deepEqual(asked, [{ mayAppend: false }, { mayAppend: true }]);
+  assert.deepEqual(received, [{ mayAppend: false }, { mayAppend: true }]);
 });
 
 Deno.test("authorizedBroker() requires the read ACL on the topic to show a dead letter's value", async () => {

@@ -153,9 +153,9 @@ export const BROKER_RULES: Rules<Broker> = {
     async needs(check, [name, spec]) {
       if (!check.canDescribeTopic(name)) check.must("create", "topic", name);
       // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it cannot describe.
-      const known = await check.broker.describeTopic(name);
-      if (known === null) check.must("create", "topic", name);
-      else if (spec !== undefined && isChange(known, spec)) check.must("alter", "topic", name);
+      const existing = await check.broker.describeTopic(name);
+      if (existing === null) check.must("create", "topic", name);
+      else if (spec !== undefined && isChange(existing, spec)) check.must("alter", "topic", name);
     },
     // ⛔ Authorize again when the change is applied. Another client may create or delete the topic after `needs`.
     passes: (check, [name, spec]) => [name, spec, {
@@ -164,9 +164,9 @@ export const BROKER_RULES: Rules<Broker> = {
     }],
     // Applications register their topics at each start. Skip the requests that change nothing.
     async audit([name, spec], broker) {
-      const known = await broker.describeTopic(name).catch(() => null);
-      if (known !== null && (spec === undefined || !isChange(known, spec))) return [];
-      return audited(known === null ? "create topic" : "alter topic", name, specText(spec));
+      const existing = await broker.describeTopic(name).catch(() => null);
+      if (existing !== null && (spec === undefined || !isChange(existing, spec))) return [];
+      return audited(existing === null ? "create topic" : "alter topic", name, specText(spec));
     },
   },
   createTopic: {
@@ -697,8 +697,9 @@ async function forAuthorized<Item>(
 }
 
 /** Whether `REGISTER` would change the topic. */
-function isChange(known: TopicDescription, { partitions, settings }: NewTopic): boolean {
-  return (partitions ?? 0) > known.partitions.length || changesSettings(known.settings, settings);
+function isChange(existing: TopicDescription, { partitions, settings }: NewTopic): boolean {
+  return (partitions ?? 0) > existing.partitions.length ||
+    changesSettings(existing.settings, settings);
 }
 
 function changedAcls(action: string, user: string, acls: readonly AclBinding[]): AuditedChange[] {

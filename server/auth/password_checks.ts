@@ -72,9 +72,8 @@ export class PasswordChecks {
       this.#verified.renew(hash, true);
       return true;
     }
-    const running = this.#running.get(hash) ??
-      this.#run(host, () => this.#isPasswordOf(credential, password));
-    this.#running.set(hash, running);
+    const start = () => this.#run(host, () => this.#isPasswordOf(credential, password));
+    const running = this.#running.getOrInsertComputed(hash, start);
     const isValid = await running.finally(() => this.#running.delete(hash));
     if (isValid) this.#verified.set(hash, true);
     return isValid;
@@ -91,10 +90,9 @@ export class PasswordChecks {
   }
 
   async #awaitSlot(host: string): Promise<void> {
-    const ofHost = this.#waiting.get(host) ?? [];
+    const ofHost = this.#waiting.getOrInsert(host, []);
     await new Promise<void>((start, reject) => {
       ofHost.push({ start, reject });
-      this.#waiting.set(host, ofHost);
       if (ofHost.length <= WAITING_MAX) return;
       const [evicted] = ofHost.splice(this.#random.below(ofHost.length), 1);
       const text = `too many concurrent logins from ${host}: retry`;

@@ -19,10 +19,10 @@ async function credentialOf(mechanism: ScramMechanism, password: string): Promis
 }
 
 function serverWith(credential: ScramCredential, nonce = "3rfcNHYJY1ZVvWVs7j") {
-  const asked: string[] = [];
-  const find = (name: string) => (asked.push(name), credential);
+  const lookups: string[] = [];
+  const find = (name: string) => (lookups.push(name), credential);
   const exchange = new ScramServer({ mechanism: credential.mechanism, nonce, find });
-  return { asked, exchange, next: (message: string) => text(exchange.next(bytes(message))) };
+  return { lookups, exchange, next: (message: string) => text(exchange.next(bytes(message))) };
 }
 
 Deno.test("ScramServer reproduces the example in RFC 7677", async () => {
@@ -49,7 +49,7 @@ for (const mechanism of SCRAM_MECHANISMS) {
       const server = serverWith(credential);
       const final = client.final(server.next(client.first()), { repeatsNonce });
       client.mustBeServer(server.next(final));
-      assert.deepEqual(server.asked, [user]);
+      assert.deepEqual(server.lookups, [user]);
       assert.ok(server.exchange.isDone);
       assert.throws(() => server.next(final), ScramError);
     }

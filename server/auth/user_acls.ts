@@ -87,8 +87,8 @@ class NamePatterns {
   }
 
   maskOf(name: string): Mask {
-    const known = this.#cache.get(name);
-    if (known !== undefined) return known;
+    const cached = this.#cache.get(name);
+    if (cached !== undefined) return cached;
     const mask = this.#compute(this.#nameOf(name));
     if (name.length > CACHED_NAME_CHARS_MAX) return mask;
     if (this.#cache.size >= CACHE_ENTRIES_MAX) this.#cache.clear();

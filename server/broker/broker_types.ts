@@ -73,12 +73,6 @@ export interface SelectedTopics {
   readonly hasMore: boolean;
 }
 
-/** Option of calls that may create a topic, a group or a committed offset. `authorizedBroker()` sets it. */
-export interface Owned {
-  /** The user that owns the new resource. It counts toward this user's quota. Default: no user. */
-  readonly owner?: string;
-}
-
 /** Specification of a new topic. */
 export interface NewTopic {
   /** Partition count, or `null` for the default. */

@@ -36,10 +36,10 @@ class StaleNode {
   news: Command[] = [];
   isNetworkIsolated = false;
   topicsVersion = 0;
-  heard: number[] = [];
+  liveNodes: number[] = [];
   readonly voters = [1, 2, 3];
   /** Called after the partition leader has returned the high watermark. */
-  onAsked = () => {};
+  onWatermarkRequest = () => {};
   readonly clock = new SimClock();
   readonly broker: ClusterBroker;
 
@@ -73,7 +73,7 @@ class StaleNode {
     const node = fake<IsolationDetectorParts>({
       metadata,
       random: new SeededRandom("behind"),
-      isLive: (node: number) => this.heard.includes(node),
+      isLive: (node: number) => this.liveNodes.includes(node),
       raft: { status: { config: { voters: this.voters } } },
     });
     const parts = fake<BrokerParts>({
@@ -105,7 +105,7 @@ class StaleNode {
         callLeader: (partition: string) =>
           this.state.partitions.has(partition)
             ? Promise.resolve({ highWatermark: 3, transactions: NO_TRANSACTIONS }).finally(() =>
-              this.onAsked()
+              this.onWatermarkRequest()
             )
             : Promise.reject(new UnknownTopicError(partition)),
         partitionNow: (partition: string) => this.state.partitions.get(partition),
@@ -158,7 +158,7 @@ Deno.test("ClusterBroker.register() proposes nothing for an existing topic, and 
 
 Deno.test("ClusterBroker.removeNode() refuses to declare a running node lost", async () => {
   const node = new StaleNode();
-  node.heard = [1, 3];
+  node.liveNodes = [1, 3];
   await assert.rejects(node.broker.removeNode(3, { acceptLoss: true }), (error: Error) => {
     return error instanceof RejectedError && /node 3 is still running/.test(error.message);
   });
@@ -170,16 +170,16 @@ Deno.test("ClusterBroker.removeNode() refuses to declare a running node lost", a
 
 Deno.test("ClusterBroker.removeNode() contacts a majority before it declares a node lost", async () => {
   const node = new StaleNode();
-  node.heard = [1];
+  node.liveNodes = [1];
   const removal = node.broker.removeNode(3, { acceptLoss: true });
-  node.heard = [1, 2, 3];
+  node.liveNodes = [1, 2, 3];
   await assert.rejects(removal, /node 3 is still running/);
 });
 
 Deno.test("ClusterBroker.removeNode() gives recovery advice when a majority is down", async () => {
   const node = new StaleNode();
   node.voters.pop();
-  node.heard = [1];
+  node.liveNodes = [1];
   node.isNetworkIsolated = true;
   for (const acceptLoss of [false, true]) {
     await assert.rejects(node.broker.removeNode(2, { acceptLoss }), (error: Error) => {
@@ -197,7 +197,7 @@ Deno.test("ClusterBroker.offsets() returns no high watermark below the log start
   const node = new StaleNode();
   const { topicId, ...offsets } = await node.broker.offsets("t");
   assert.deepEqual(offsets, { first: 0, next: 3, stable: 3 });
-  node.onAsked = () => {
+  node.onWatermarkRequest = () => {
     node.state.apply({ kind: "beginSeal", partition: "t", segment: 1 }, []);
     node.state.apply(sealing(1, 5, { expectedNodeEpoch: null }), []);
     node.state.apply(
@@ -210,14 +210,14 @@ Deno.test("ClusterBroker.offsets() returns no high watermark below the log start
 
 Deno.test("ClusterBroker.offsets() doesn't return the old topic's high watermark after a concurrent re-creation", async () => {
   const node = new StaleNode();
-  let asked = 0;
-  node.onAsked = () => {
-    if (asked++ > 0) return;
+  let requests = 0;
+  node.onWatermarkRequest = () => {
+    if (requests++ > 0) return;
     node.state.apply(DELETE, []);
     node.state.apply(creation([1], { firstSegment: 2 }), []);
   };
   const { topicId } = await node.broker.offsets("t");
-  assert.equal(asked, 2, "the first end was the old topic's");
+  assert.equal(requests, 2, "the first end was the old topic's");
   assert.equal(topicId, IDS.of(node.state.topics.get("t")!));
 });
 
@@ -308,9 +308,9 @@ Deno.test("ClusterBroker.describeCluster() lists only live nodes, unless the nod
   const node = new StaleNode();
   const nodes = () => node.broker.describeCluster(0).nodes.map(({ id }) => id);
   for (const id of [1, 2, 3]) node.state.apply(registration(id), []);
-  node.heard = [1, 3];
+  node.liveNodes = [1, 3];
   assert.deepEqual(nodes(), [1, 3]);
-  node.heard = [1];
+  node.liveNodes = [1];
   assert.deepEqual(nodes(), [1, 2, 3]);
   node.voters.pop();
   assert.deepEqual(nodes(), [1], "without the other one of two, it is the best");
@@ -320,7 +320,7 @@ Deno.test("An isolated ClusterBroker advertises any node as leader, and only oth
   const node = new StaleNode();
   const { broker } = node;
   for (const id of [1, 2, 3]) node.state.apply(registration(id), []);
-  node.heard = [1];
+  node.liveNodes = [1];
   const named = [new Set(), new Set(), new Set()] as const;
   for (let answer = 0; answer < 100; answer++) {
     named[0].add(broker.describeCluster(0).controller);

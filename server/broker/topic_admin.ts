@@ -118,8 +118,8 @@ export class TopicAdmin {
     { authorize, owner = "" }: RegisterOptions = {},
   ): Promise<void> {
     // `propose` resolves after the command is applied locally, so each iteration reads current metadata.
-    for (let known = await this.#refreshAndFind(topic);; known = this.#findLocally(topic)) {
-      if (known === undefined) {
+    for (let existing = await this.#refreshAndFind(topic);; existing = this.#findLocally(topic)) {
+      if (existing === undefined) {
         authorize?.("create");
         // Another client may create it first with other settings, or delete it again, so check again.
         await this.#proposeCreation(
@@ -127,16 +127,16 @@ export class TopicAdmin {
         );
         continue;
       }
-      validateReadOnlySettings(known, settings);
-      const count = partitions ?? known.partitions.length;
-      if (count < known.partitions.length) throw partitionCountError(known, count);
-      if (count > known.partitions.length || changesSettings(settingsOf(known), settings)) {
+      validateReadOnlySettings(existing, settings);
+      const count = partitions ?? existing.partitions.length;
+      if (count < existing.partitions.length) throw partitionCountError(existing, count);
+      if (count > existing.partitions.length || changesSettings(settingsOf(existing), settings)) {
         authorize?.("alter");
       }
-      await this.#proposeSettings(known, settings);
-      if (count > known.partitions.length) await this.#proposePartitions(known, count);
+      await this.#proposeSettings(existing, settings);
+      if (count > existing.partitions.length) await this.#proposePartitions(existing, count);
       const now = this.#findLocally(topic);
-      if (now?.topicEpoch === known.topicEpoch && now.partitions.length >= count) return;
+      if (now?.topicEpoch === existing.topicEpoch && now.partitions.length >= count) return;
     }
   }
 
@@ -174,9 +174,9 @@ export class TopicAdmin {
     { create = false, owner = "" } = {},
   ): Promise<TopicInfo | undefined> {
     if (isInternal(topic)) return undefined;
-    const known = this.#findLocally(topic) ?? await this.#refreshAndFind(topic);
+    const existing = this.#findLocally(topic) ?? await this.#refreshAndFind(topic);
     const { defaults } = this.#parts;
-    if (known !== undefined || !create || !defaults.get("autoCreateTopics")) return known;
+    if (existing !== undefined || !create || !defaults.get("autoCreateTopics")) return existing;
     const partitions = defaults.get("numPartitions");
     await this.#proposeCreation(this.creation(topic, { owner, partitions, settings: {} }));
     return this.#findLocally(topic);
@@ -188,15 +188,15 @@ export class TopicAdmin {
     count: number,
     { assigned, validateOnly = false }: ChangeOptions = {},
   ): Promise<void> {
-    const known = await this.#mustFind(topic);
-    if (count <= known.partitions.length) throw partitionCountError(known, count);
+    const existing = await this.#mustFind(topic);
+    if (count <= existing.partitions.length) throw partitionCountError(existing, count);
     validatePartitionCount(count);
-    if (validateOnly) return this.#requireCapacity(known, count - known.partitions.length);
+    if (validateOnly) return this.#requireCapacity(existing, count - existing.partitions.length);
     // The command has no effect if another client adds partitions first.
-    for (let now: TopicInfo | undefined = known; now.partitions.length < count;) {
+    for (let now: TopicInfo | undefined = existing; now.partitions.length < count;) {
       await this.#proposePartitions(now, count, assigned);
       now = this.#findLocally(topic);
-      if (now?.topicEpoch !== known.topicEpoch) throw new UnknownTopicError(topic);
+      if (now?.topicEpoch !== existing.topicEpoch) throw new UnknownTopicError(topic);
     }
   }
 
@@ -206,18 +206,18 @@ export class TopicAdmin {
     settings: SettingChanges,
     options?: ChangeOptions,
   ): Promise<void> {
-    const known = await this.#mustFind(topic);
-    validateReadOnlySettings(known, settings);
-    await this.#proposeSettings(known, settings, options);
+    const existing = await this.#mustFind(topic);
+    validateReadOnlySettings(existing, settings);
+    await this.#proposeSettings(existing, settings, options);
   }
 
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
   async delete(topic: string, topicId: string | null): Promise<void> {
     const { metadata, topicIds } = this.#parts;
-    const known = await this.#refreshAndFind(topic);
-    if (known === undefined || isInternal(topic)) return;
-    if (topicId !== null && topicIds.of(known) !== topicId) return;
-    await metadata.propose({ kind: "deleteTopic", topic, topicEpoch: known.topicEpoch });
+    const existing = await this.#refreshAndFind(topic);
+    if (existing === undefined || isInternal(topic)) return;
+    if (topicId !== null && topicIds.of(existing) !== topicId) return;
+    await metadata.propose({ kind: "deleteTopic", topic, topicEpoch: existing.topicEpoch });
   }
 
   /** Advances the log start offset to exactly `offset`, and returns the resulting log start offset. */
@@ -272,9 +272,9 @@ export class TopicAdmin {
   }
 
   async #mustFind(topic: string): Promise<TopicInfo> {
-    const known = await this.#refreshAndFind(topic);
-    if (known === undefined || isInternal(topic)) throw new UnknownTopicError(topic);
-    return known;
+    const existing = await this.#refreshAndFind(topic);
+    if (existing === undefined || isInternal(topic)) throw new UnknownTopicError(topic);
+    return existing;
   }
 
   #proposeCreation(command: CommandOf<"createTopic">): Promise<void> {

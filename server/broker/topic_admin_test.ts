@@ -241,17 +241,17 @@ Deno.test("TopicAdmin throttles commands with many partitions, but not small top
 
 Deno.test("TopicAdmin.register() authorizes each change that it makes", async () => {
   const { admin } = setUp();
-  const asked: string[] = [];
+  const authorized: string[] = [];
   const register = (settings: Record<string, string>, partitions = 1) =>
     admin.register("fresh", { partitions, settings }, {
-      authorize: (operation) => asked.push(operation),
+      authorize: (operation) => authorized.push(operation),
     });
   await register({ "retention.ms": "5", "replication.factor": "1" });
   await register({ "retention.ms": "5", "replication.factor": "1" });
-  assert.deepEqual(asked, ["create"]);
+  assert.deepEqual(authorized, ["create"]);
   await register({ "retention.ms": "6" });
   await register({}, 2);
-  assert.deepEqual(asked, ["create", "alter", "alter"]);
+  assert.deepEqual(authorized, ["create", "alter", "alter"]);
 });
 
 Deno.test("TopicAdmin limits partitions by the node's memory, also for concurrent requests", async () => {

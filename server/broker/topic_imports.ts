@@ -19,13 +19,13 @@ import {
   RecordReader,
 } from "../../storage/mod.ts";
 import { sleep, type Timer } from "../../world/mod.ts";
-import { OutcomeUnknownError, RejectedError, TopicExistsError } from "../common/mod.ts";
+import { OutcomeUnknownError, type Owned, RejectedError, TopicExistsError } from "../common/mod.ts";
 import { addGap } from "../features/compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
 import { decodeBatchHeader, isTimestamp, plainBatch } from "../records/mod.ts";
 import { type CommandOf, isInternal, partitionName, segmentBytesOf } from "../metadata/mod.ts";
 import { openSegmentLog, parseSegmentLogName, wallStamp } from "../replication/mod.ts";
-import type { NewTopic, Owned } from "./broker_types.ts";
+import type { NewTopic } from "./broker_types.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 import type { NodeContext } from "../features/mod.ts";
 
@@ -241,8 +241,8 @@ export class TopicImports {
   async #deleteUnlessUsed(name: string): Promise<void> {
     const { metadata, store } = this.#parts;
     const { generation, partition } = parseSegmentLogName(name)!;
-    const known = metadata.state.partitions.get(partition)?.compaction.generation ?? 0;
-    if (known < generation! && store.get(name)) await store.delete(name).catch(() => {});
+    const current = metadata.state.partitions.get(partition)?.compaction.generation ?? 0;
+    if (current < generation! && store.get(name)) await store.delete(name).catch(() => {});
   }
 }
 

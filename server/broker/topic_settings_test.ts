@@ -39,13 +39,13 @@ Deno.test("validateReadOnlySettings() accepts a topic's current settings, and re
 });
 
 Deno.test("describeSettings() reports values that can all be set again", () => {
-  const given = {
+  const explicit = {
     "retention.ms": "5",
     "cleanup.policy": "delete, compact",
     "compression.type": "lz4",
     "max.message.bytes": "1000",
   };
-  for (const entries of [{}, given]) {
+  for (const entries of [{}, explicit]) {
     const valuesAfter = (request: Record<string, string>) => {
       const topic = withSettings({}, kafka(request));
       const described = describeSettings(TOPIC_SETTINGS, { topic, default: DEFAULTS });

@@ -102,12 +102,12 @@ export class UserAdmin {
   /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
     await this.#parts.metadata.refresh();
-    const known = this.#user(name);
-    const left = known?.credentials.filter((credential) => credential.mechanism !== mechanism);
-    if (known === undefined || left!.length === known.credentials.length) {
+    const user = this.#user(name);
+    const left = user?.credentials.filter((credential) => credential.mechanism !== mechanism);
+    if (user === undefined || left!.length === user.credentials.length) {
       throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
     }
-    await this.#put(name, { credentials: left!, quota: null, expectedVersion: known.version });
+    await this.#put(name, { credentials: left!, quota: null, expectedVersion: user.version });
   }
 
   /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */

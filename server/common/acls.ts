@@ -74,3 +74,9 @@ export function aclsText(acls: readonly AclBinding[]): string {
 export function resourceText({ isPrefix, name, resource }: Omit<AclBinding, "operation">): string {
   return resource === "cluster" ? resource : `${resource} ${name}${isPrefix ? "*" : ""}`;
 }
+
+/** Option of calls that may create a resource or store state. `authorizedBroker()` sets it. */
+export interface Owned {
+  /** The user that owns the new resource, and whose quotas are charged. Default: no user. */
+  readonly owner?: string;
+}

@@ -276,6 +276,14 @@ export function errorCodeOf(error: unknown): ErrorCode {
   return (ERRORS.find(({ number }) => number === error.code) ?? INTERNAL).code;
 }
 
+/** Returns a `catch` handler that yields `fallback` for an error with this code, and rethrows all other errors. */
+export function fallbackOn<T>(code: ErrorCode, fallback: T): (error: unknown) => T {
+  return (error) => {
+    if (errorCodeOf(error) === code) return fallback;
+    throw error;
+  };
+}
+
 /** Returns the message that follows `ERR `: one line, without a stack trace. */
 export function wireMessage(error: unknown): string {
   const message = (error instanceof Error ? error.message : String(error)).replace(/[\r\n]+/g, " ");

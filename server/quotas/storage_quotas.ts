@@ -111,9 +111,8 @@ export class StorageQuotas {
     const account = this.#accountOf(user, name);
     if (account === null || bytes <= 0) return;
     account.take(bytes);
-    const unsent = this.#unsent.get(account) ?? { user, account: name, bytes: 0 };
+    const unsent = this.#unsent.getOrInsert(account, { user, account: name, bytes: 0 });
     unsent.bytes += Math.ceil(bytes);
-    this.#unsent.set(account, unsent);
     this.#timer ??= this.#parts.clock.after(BROADCAST_MS, () => this.#broadcast());
   }
 
@@ -197,11 +196,8 @@ export class StorageQuotas {
       if (accounts.size > 0) accounts.delete(user);
       return null;
     }
-    const known = accounts.get(user);
-    if (known !== undefined) return known;
-    const account = new StorageAccount(rate, { clock, rate: () => rateOf(user) });
-    accounts.set(user, account);
-    return account;
+    const create = () => new StorageAccount(rate, { clock, rate: () => rateOf(user) });
+    return accounts.getOrInsertComputed(user, create);
   }
 
   #broadcast(): void {

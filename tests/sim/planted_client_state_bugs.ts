@@ -76,6 +76,6 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   commitSkippedBehindPending: tested(
     "an unchanged commit replaces a pending offset",
     [COMMIT_TEST, "supersedes a pending offset"],
-    { file: WRITER, from: "if (known.storedAt <= pendingAt) return false;", to: "" },
+    { file: WRITER, from: "if (current.storedAt <= pendingAt) return false;", to: "" },
   ),
 };

@@ -122,8 +122,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "prefetching share consumer",
     of: ISOLATION_TEST,
     file: ISOLATION,
-    from: "if (known.isolated !== null) return null;",
-    to: "known.held = 0;",
+    from: "if (tracked.isolated !== null) return null;",
+    to: "tracked.held = 0;",
   }),
   isolationIsLocal: tested("Q23: a last attempt is isolated across all nodes", {
     name: "one at a time",
@@ -395,8 +395,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "is redriven once",
     of: OPERATIONS_TEST,
     file: "server/features/queues/redrive.ts",
-    from: "[...known.redriven, deadLetterOffset]",
-    to: "known.redriven",
+    from: "[...range.redriven, deadLetterOffset]",
+    to: "range.redriven",
   }),
   dueDateRemembersStep: tested("O7: due times follow the current clocks", {
     name: "slow is corrected",

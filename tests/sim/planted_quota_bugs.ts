@@ -150,7 +150,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "lower bound of the current time",
   ], {
     file: COORDINATOR,
-    from: "earliestWallMs(this.#parts.clock) - id.saved",
-    to: "this.#parts.clock.wallMs() - id.saved",
+    from: "earliestWallMs(clock) - id.saved",
+    to: "clock.wallMs() - id.saved",
   }),
 };

@@ -126,7 +126,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "fences transactional",
   ], {
     file: "server/features/transactions/transactional_id.ts",
-    from: "!now.isOwnProducerId(known.producerId)",
+    from: "!now.isOwnProducerId(current.producerId)",
     to: "false",
   }),
   importTakesDefaults: bug("M10: a restored topic inherits no cluster defaults", [

@@ -477,12 +477,12 @@ Deno.test("A restore fences transactional producers, including those that starte
   const { restoreCluster, bucket, call, finish, loseAll, nextRestorePoint, put } = await backedUp(
     "fenced",
   );
-  const init = (name: string, known: ProducerEpoch | null = null) =>
+  const init = (name: string, current: ProducerEpoch | null = null) =>
     call((broker) =>
       (broker as ClusterBroker).transactionCalls.init(name, {
         timeoutMs: 600_000,
         owner: "",
-        known,
+        current,
       })
     );
   await put(1);

@@ -65,7 +65,7 @@ export function assignPartitions(
   const members = [...subscribers].sort((a, b) => a.id < b.id ? -1 : 1);
   const owners = new Map<PartitionId, string>();
   for (const { id, partitions } of members) {
-    for (const partition of partitions) if (!owners.has(partition)) owners.set(partition, id);
+    for (const partition of partitions) owners.getOrInsert(partition, id);
   }
   const pools = poolsOf(members, assignor).map((pool) => withAssignments(pool, owners));
   const loads = new Map(members.map(({ id }) => [id, 0]));
@@ -102,9 +102,7 @@ function poolsOf(members: readonly Subscriber[], assignor: Assignor): Omit<Pool,
   const subscribed = new Map<string, { topic: SubscribedTopic; by: Subscriber[][] }>();
   for (const [topics, subscribers] of groups) {
     for (const topic of topics) {
-      const known = subscribed.get(topic.id);
-      if (known === undefined) subscribed.set(topic.id, { topic, by: [subscribers] });
-      else known.by.push(subscribers);
+      subscribed.getOrInsert(topic.id, { topic, by: [] }).by.push(subscribers);
     }
   }
   const numbers = new Map([...groups.values()].map((each, number) => [each, number]));

@@ -77,8 +77,8 @@ Deno.test("assignPartitions() assigns each partition once, and is balanced and s
             )
           ),
         );
-        const given = [...share.values()].flatMap((each) => [...each]);
-        assert.deepEqual(given.sort(), [...wanted].sort());
+        const assigned = [...share.values()].flatMap((each) => [...each]);
+        assert.deepEqual(assigned.sort(), [...wanted].sort());
         for (const { id, topics } of of) {
           const names = new Set(topics.map(({ name }) => name));
           assert.ok([...share.get(id)!].every((each) => names.has(each.split("/")[0]!)));

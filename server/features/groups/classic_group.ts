@@ -156,16 +156,9 @@ export class ClassicGroup implements Group {
     Object.assign(group.#current, { generation, protocolType, protocol: name, leader });
     group.#state = members.length === 0 ? "empty" : "stable";
     for (const { assignment, metadata, ...member } of members) {
-      const protocol = { name, metadata: Uint8Array.fromBase64(metadata) };
-      group.#members.add({
-        ...member,
-        protocols: [protocol],
-        assignment: Uint8Array.fromBase64(assignment),
-        joining: null,
-        syncing: null,
-        isSyncPending: false,
-        expiresMs: nowMs + member.sessionTimeoutMs,
-      });
+      const protocols = [{ name, metadata: Uint8Array.fromBase64(metadata) }];
+      const restored = memberFrom({ ...member, protocols }, { id: member.id, nowMs });
+      group.#members.add({ ...restored, assignment: Uint8Array.fromBase64(assignment) });
     }
     return group;
   }
@@ -252,7 +245,7 @@ export class ClassicGroup implements Group {
       this.#requireCapacity(request);
       this.#issuedMemberIds.delete(memberId);
       const id = memberId === "" ? this.#newId(request) : memberId;
-      this.#add(memberFrom(request, { id, nowMs }), reply, nowMs);
+      this.#addMember(memberFrom(request, { id, nowMs }), reply, nowMs);
     } else {
       this.#rejoin(this.#members.mustFind(request), request, { reply, nowMs });
     }
@@ -337,7 +330,7 @@ export class ClassicGroup implements Group {
     this.#phaseEndsMs = nowMs + delayMs;
   }
 
-  #add(member: Member, reply: Reply<Joined>, nowMs: number): void {
+  #addMember(member: Member, reply: Reply<Joined>, nowMs: number): void {
     this.#members.add(member);
     if (this.#initial !== null) this.#initial.hasNew = true;
     if (this.#members.size === 1) this.#current.leader = member.id;
@@ -402,13 +395,8 @@ export class ClassicGroup implements Group {
 
   #rebalance(nowMs: number): void {
     if (this.#state !== "joining") {
-      for (const member of this.#members.values()) {
-        member.isSyncPending = false;
-        if (member.syncing === null) continue;
-        member.syncing(rebalancing());
-        member.syncing = null;
-        member.expiresMs = nowMs + member.sessionTimeoutMs;
-      }
+      for (const member of this.#members.values()) member.isSyncPending = false;
+      this.#respondToSyncs(rebalancing, nowMs);
       const limitMs = this.#rebalanceTimeoutMs;
       const isFirst = this.#state === "empty" && this.#parts.initialDelayMs() > 0;
       this.#state = "joining";
@@ -433,7 +421,7 @@ export class ClassicGroup implements Group {
     this.#initial = null;
     for (const member of [...this.#members.values()]) {
       // A static member may be restarting, so it stays in the group until its session expires.
-      if (member.joining === null && member.instanceId === null) this.#drop(member);
+      if (member.joining === null && member.instanceId === null) this.#removeMember(member);
     }
     const joined = [...this.#members.values()].filter(({ joining }) => joining !== null);
     if (this.#members.size > 0 && joined.length === 0) {
@@ -484,36 +472,34 @@ export class ClassicGroup implements Group {
     this.#parts.save(this.record, (nowMs, error) => {
       if (this.#state !== "syncing" || this.#current.generation !== generation) return;
       this.#savingGeneration = -1;
-      if (error !== null) return this.#assignmentLost(error, nowMs);
-      this.#state = "stable";
-      for (const member of this.#members.values()) {
-        const reply = member.syncing;
-        if (reply === null) continue;
-        member.syncing = null;
-        member.expiresMs = nowMs + member.sessionTimeoutMs;
-        reply(this.#assignmentOf(member));
+      if (error === null) {
+        this.#state = "stable";
+        return this.#respondToSyncs((member) => this.#assignmentOf(member), nowMs);
       }
+      this.#respondToSyncs(() => unsaved(error), nowMs);
+      this.#rebalance(nowMs);
     });
   }
 
-  #assignmentLost(error: unknown, nowMs: number): void {
+  /** Responds to all pending SyncGroup requests, and restarts the sessions of their members. */
+  #respondToSyncs(responseTo: (member: Member) => Synced | Error, nowMs: number): void {
     for (const member of this.#members.values()) {
-      member.syncing?.(unsaved(error));
+      const reply = member.syncing;
+      if (reply === null) continue;
       member.syncing = null;
       member.expiresMs = nowMs + member.sessionTimeoutMs;
+      reply(responseTo(member));
     }
-    this.#rebalance(nowMs);
   }
 
   #removeAll(predicate: (member: Member) => boolean, nowMs: number): void {
     const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
-    for (const member of removed) this.#drop(member);
-    if (this.#state === "joining") this.#maybeEndJoining(nowMs);
-    else this.#rebalance(nowMs);
+    for (const member of removed) this.#removeMember(member);
+    this.#rebalance(nowMs);
   }
 
-  #drop(member: Member): void {
+  #removeMember(member: Member): void {
     const text = `member ${member.id} was removed from group ${this.id}`;
     rejectPending(member, new GroupError("unknownMember", text));
     this.#members.remove(member);
@@ -622,17 +608,13 @@ export class ClassicGroup implements Group {
 }
 
 function memberFrom(
-  request: JoinRequest,
+  request: Omit<MemberInfo, "id"> & Pick<JoinRequest, "protocols" | "sessionTimeoutMs">,
   { id, nowMs }: { id: string; nowMs: number },
 ): Member {
-  const { clientHost, clientId, instanceId, rebalanceTimeoutMs, sessionTimeoutMs } = request;
+  const { sessionTimeoutMs } = request;
   return {
-    id,
-    instanceId,
-    clientId,
-    clientHost,
+    ...infoOf({ ...request, id }),
     sessionTimeoutMs,
-    rebalanceTimeoutMs,
     protocols: copied(request.protocols),
     assignment: EMPTY,
     joining: null,

@@ -195,17 +195,13 @@ export class ConsumerGroup implements Group {
   static restore(parts: ConsumerGroupParts, record: SavedConsumers, nowMs: number): ConsumerGroup {
     const group = new ConsumerGroup(parts, record.epoch - 1);
     for (const { partitions, topics, pattern, ...saved } of record.members) {
-      group.#put({
+      group.#addMember({
+        ...newMember(saved),
         ...saved,
         subscription: { topics, pattern },
-        isVisible: null,
-        topics: [],
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
-        isWaiting: false,
-        lastSent: null,
         expiresMs: nowMs + group.#sessionMs,
-        revokeByMs: Infinity,
       });
       if (pattern !== "") group.#patterns.add(pattern);
     }
@@ -283,12 +279,23 @@ export class ConsumerGroup implements Group {
   }
 
   describe(nameOf: (partition: PartitionId) => string | null): DescribedConsumers {
-    return describeConsumers(this, nameOf);
-  }
-
-  /** Returns a member's target assignment. */
-  targetOf(memberId: string): Iterable<PartitionId> {
-    return this.#members.get(memberId)?.target ?? [];
+    const byTopic = (partitions: Iterable<PartitionId>): TopicPartitions => {
+      const names = Array.from(partitions, nameOf).filter((name) => name !== null);
+      const topics = Map.groupBy(names.map(parsePartitionName), ({ topic }) => topic);
+      return Array.from(topics, ([topic, each]) => [topic, each.map(({ index }) => index)]);
+    };
+    return {
+      kind: "consumer",
+      state: this.state,
+      protocolType: CONSUMER,
+      epoch: this.#epoch,
+      assignor: this.assignor,
+      members: this.record.members.map(({ partitions, ...member }) => ({
+        ...member,
+        partitions: byTopic(partitions.map(([id]) => id)),
+        target: byTopic(this.#members.get(member.id)!.target),
+      })),
+    };
   }
 
   /** Handles a heartbeat, which may also join or leave the group. Responds once the resulting state is durable. */
@@ -368,32 +375,31 @@ export class ConsumerGroup implements Group {
   #join(request: ConsumerHeartbeat): Member {
     const { instanceId } = request;
     const id = request.memberId || this.#parts.newId();
+    const info = { ...request, id, rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? 0 };
     const replaced = this.#members.withInstanceId(instanceId);
-    if (replaced !== undefined && replaced.id !== id) {
-      return this.#replace(replaced, { ...request, memberId: id });
-    }
-    const known = this.#members.get(id);
-    if (known !== undefined) {
-      known.lastSent = null;
-      return known;
+    if (replaced !== undefined && replaced.id !== id) return this.#replace(replaced, info);
+    const existing = this.#members.get(id);
+    if (existing !== undefined) {
+      existing.lastSent = null;
+      return existing;
     }
     this.#requireCapacity({ topics: request.topics ?? [], pattern: request.pattern ?? "" });
-    const member = memberFrom({ ...request, memberId: id });
-    this.#put(member);
+    const member = newMember(info);
+    this.#addMember(member);
     this.#isUnsaved = this.#wasUsed = true;
     return member;
   }
 
   /** Replaces a static member that has left temporarily with its new instance. */
-  #replace(old: Member, request: ConsumerHeartbeat): Member {
+  #replace(old: Member, info: MemberInfo): Member {
     if (old.epoch !== STATIC_LEAVE_EPOCH) {
       const text = `instance id ${old.instanceId} is in use by another member of group ${this.id}`;
       throw new GroupError("unreleasedInstance", text);
     }
-    const member = { ...memberFrom(request), target: old.target };
+    const member = { ...newMember(info), target: old.target };
     this.#members.remove(old);
-    this.#put(member);
-    for (const partition of old.partitions.keys()) this.#own(member, partition);
+    this.#addMember(member);
+    for (const partition of old.partitions.keys()) this.#assignPartition(member, partition);
     this.#isUnsaved = true;
     return member;
   }
@@ -412,11 +418,11 @@ export class ConsumerGroup implements Group {
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
-      throw this.#fenced(member, epoch);
+      throw this.#fencedEpochError(member, epoch);
     }
     if (epoch < member.epoch) {
       const isLost = owned?.every((partition) => member.partitions.has(partition)) ?? false;
-      if (!isLost) throw this.#fenced(member, epoch);
+      if (!isLost) throw this.#fencedEpochError(member, epoch);
       return false;
     }
     // Accept a newer epoch from the previous coordinator, which persisted epochs only when partition ownership changed.
@@ -433,7 +439,7 @@ export class ConsumerGroup implements Group {
     const topics = request.topics ?? subscription.topics;
     const pattern = request.pattern ?? subscription.pattern;
     const isNewSubscription = pattern !== subscription.pattern ||
-      !haveSameItems(topics, subscription.topics);
+      (topics !== subscription.topics && !areSame(new Set(topics), new Set(subscription.topics)));
     if (isNewSubscription) this.#requireCapacity({ topics, pattern }, member);
     member.assignor = request.assignor ?? assignor;
     const isChanged = isNewSubscription || member.assignor !== assignor;
@@ -461,17 +467,15 @@ export class ConsumerGroup implements Group {
       const { pattern, topics } = member.subscription;
       if (pattern !== "") this.#patterns.add(pattern);
       const isVisible = pattern === "" ? ALL : member.isVisible ?? this.#ownedBy(member);
-      const known = found.get(isVisible) ?? new Map<string, readonly SubscribedTopic[]>();
-      found.set(isVisible, known);
-      const key = JSON.stringify(member.subscription);
-      let topicsOfKey = known.get(key);
-      if (topicsOfKey === undefined) {
-        const matching = pattern === "" ? [] : source.matching(pattern) ?? [];
-        const names = new Set([...topics, ...matching.filter(isVisible)]);
-        topicsOfKey = [...names].flatMap((name) => source.find(name) ?? []);
-        known.set(key, topicsOfKey);
-      }
-      member.topics = topicsOfKey;
+      const bySubscription = found.getOrInsert(isVisible, new Map());
+      member.topics = bySubscription.getOrInsertComputed(
+        JSON.stringify(member.subscription),
+        () => {
+          const matching = pattern === "" ? [] : source.matching(pattern) ?? [];
+          const names = new Set([...topics, ...matching.filter(isVisible)]);
+          return [...names].flatMap((name) => source.find(name) ?? []);
+        },
+      );
     }
   }
 
@@ -522,12 +526,12 @@ export class ConsumerGroup implements Group {
       return;
     }
     member.revokeByMs = Infinity;
-    for (const partition of surplus) this.#release(member, partition);
+    for (const partition of surplus) this.#releasePartition(member, partition);
     member.epoch = this.#epoch;
     member.isWaiting = false;
     for (const partition of member.target) {
       const owner = this.#owners.get(partition);
-      if (owner === undefined) this.#own(member, partition);
+      if (owner === undefined) this.#assignPartition(member, partition);
       else if (owner !== member) member.isWaiting = true;
     }
   }
@@ -559,19 +563,19 @@ export class ConsumerGroup implements Group {
       member.partitions.size === member.target.size;
   }
 
-  #own(member: Member, partition: PartitionId): void {
+  #assignPartition(member: Member, partition: PartitionId): void {
     member.partitions.set(partition, this.#epoch);
     this.#owners.set(partition, member);
     this.#isUnsaved = true;
   }
 
-  #release(member: Member, partition: PartitionId): void {
+  #releasePartition(member: Member, partition: PartitionId): void {
     member.partitions.delete(partition);
     if (this.#owners.get(partition) === member) this.#owners.delete(partition);
     this.#isUnsaved = true;
   }
 
-  #put(member: Member): void {
+  #addMember(member: Member): void {
     this.#members.add(member);
     for (const partition of member.partitions.keys()) this.#owners.set(partition, member);
   }
@@ -580,7 +584,9 @@ export class ConsumerGroup implements Group {
     const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
     for (const member of removed) {
-      for (const partition of [...member.partitions.keys()]) this.#release(member, partition);
+      for (const partition of [...member.partitions.keys()]) {
+        this.#releasePartition(member, partition);
+      }
       this.#members.remove(member);
     }
     this.#isUnsaved = this.#isOutdated = true;
@@ -608,7 +614,7 @@ export class ConsumerGroup implements Group {
     this.#parts.onResize(lengthChars + members * MEMBER_BYTES);
   }
 
-  #fenced({ epoch, id }: Member, requestEpoch: number): GroupError {
+  #fencedEpochError({ epoch, id }: Member, requestEpoch: number): GroupError {
     const text = `member ${id} of group ${this.id} has epoch ${epoch}, not ${requestEpoch}: ` +
       "rejoin the group";
     return new GroupError("fencedEpoch", text);
@@ -647,14 +653,9 @@ export class ConsumerGroup implements Group {
   }
 }
 
-function memberFrom(request: ConsumerHeartbeat): Member {
-  const { clientHost, clientId, instanceId, memberId: id, rebalanceTimeoutMs } = request;
+function newMember(info: MemberInfo): Member {
   return {
-    id,
-    instanceId,
-    clientId,
-    clientHost,
-    rebalanceTimeoutMs: rebalanceTimeoutMs ?? 0,
+    ...infoOf(info),
     subscription: { topics: [], pattern: "" },
     isVisible: null,
     topics: [],
@@ -687,7 +688,7 @@ function validateHeartbeat(request: ConsumerHeartbeat): void {
     ? "topic names or a topic pattern are required to join the group"
     : null;
   if (problem !== null) throw new GroupError("invalidRequest", problem);
-  if (assignor === null || ASSIGNORS.some((known) => known === assignor)) return;
+  if (assignor === null || ASSIGNORS.some((name) => name === assignor)) return;
   const text = `unsupported assignor ${assignor}: expected one of ${ASSIGNORS.join(", ")}`;
   throw new GroupError("unsupportedAssignor", text);
 }
@@ -698,34 +699,4 @@ function lengthOf({ pattern, topics }: Subscription): number {
 
 function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {
   return a.size === b.size && a.isSubsetOf(b);
-}
-
-/** Compares two lists as sets. `sorted` has no duplicates. */
-function haveSameItems(items: readonly string[], sorted: readonly string[]): boolean {
-  if (items === sorted) return true;
-  return areSame(new Set(items), new Set(sorted));
-}
-
-/** Describes a consumer protocol group. `nameOf` returns a partition's name, or `null` if its topic was deleted. */
-export function describeConsumers(
-  group: ConsumerGroup,
-  nameOf: (partition: PartitionId) => string | null,
-): DescribedConsumers {
-  const byTopic = (partitions: Iterable<PartitionId>): TopicPartitions => {
-    const names = Array.from(partitions, nameOf).filter((name) => name !== null);
-    const topics = Map.groupBy(names.map(parsePartitionName), ({ topic }) => topic);
-    return Array.from(topics, ([topic, each]) => [topic, each.map(({ index }) => index)]);
-  };
-  return {
-    kind: "consumer",
-    state: group.state,
-    protocolType: CONSUMER,
-    epoch: group.generation,
-    assignor: group.assignor,
-    members: group.record.members.map(({ partitions, ...member }) => ({
-      ...member,
-      partitions: byTopic(partitions.map(([id]) => id)),
-      target: byTopic(group.targetOf(member.id)),
-    })),
-  };
 }

@@ -344,10 +344,12 @@ Deno.test("ConsumerGroup matches no new topics for a restored member until its n
   scene.settle();
   scene.moveOn();
   scene.setTopic("orders-secret", 1, 3);
+  const targetOfA = () =>
+    scene.group.describe((id) => id.slice(-3)).members.find(({ id }) => id === "a")!.target;
   scene.beat("b");
-  assert.deepEqual([...scene.group.targetOf("a")].map((id) => id.slice(-3)), ["2/0"]);
+  assert.deepEqual(targetOfA(), [["2", [0]]]);
   scene.beat("a", { isVisible });
-  assert.deepEqual([...scene.group.targetOf("a")].map((id) => id.slice(-3)), ["2/0"]);
+  assert.deepEqual(targetOfA(), [["2", [0]]]);
 });
 
 Deno.test("ConsumerGroup rejects invalid heartbeats", () => {

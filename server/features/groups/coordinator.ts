@@ -5,8 +5,8 @@
  * @module
  */
 
-import type { Clock, Logger, Random, Timer } from "../../../world/mod.ts";
-import { NotLeaderError } from "../../common/mod.ts";
+import type { Clock, Timer } from "../../../world/mod.ts";
+import { fallbackOn } from "../../common/mod.ts";
 import { SegmentOwner } from "./coordination/mod.ts";
 import {
   APPEND_BATCH_MESSAGES,
@@ -19,8 +19,6 @@ import {
   PREPAID,
 } from "./offsets/mod.ts";
 import { type MetadataState, openSegmentOf, topicOfPartition } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
-import type { StorageQuotas } from "../../quotas/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
@@ -51,6 +49,7 @@ import {
   memberLimit,
   type MemberOfGeneration,
   type Reply,
+  type SaveCallback,
 } from "./group.ts";
 import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
 import { findUnused, GROUP_BYTES, GroupShares, type OffsetsToDelete } from "./group_shares.ts";
@@ -60,10 +59,11 @@ import {
   notEmptyMessage,
   truncateReport,
 } from "./member_report.ts";
-import { commitsOf, DELETED, type OffsetToCommit } from "./offset_commits.ts";
+import { commitOf, DELETED, type OffsetToCommit } from "./offset_commits.ts";
 import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./share_group.ts";
 import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
+import type { NodeContext } from "../contract/mod.ts";
 
 /**
  * Maximum length of a group, member, topic or protocol name, in characters. ⛔ A record with a name above 64 KiB can't
@@ -87,31 +87,19 @@ const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as
 export const NON_MEMBER: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
 
 /** Dependencies of a {@link GroupCoordinator}. */
-export interface GroupCoordinatorParts {
-  readonly routes: Routes;
+export interface GroupCoordinatorParts
+  extends
+    Pick<NodeContext, "isolation" | "isUsable" | "logger" | "random" | "routes" | "storageQuotas"> {
   readonly committedOffsets: CommittedOffsets;
   readonly clock: Clock;
-  readonly logger: Logger;
-  readonly random: Random;
-  readonly storageQuotas: StorageQuotas;
   readonly initialDelayMs: () => number;
-  readonly isLive: (node: number) => boolean;
-  /** Waits for a leader failover of the partition, if one is in progress. See `Takeovers`. */
-  readonly awaitSuccessor?: (partition: string) => Promise<void>;
-  /** The node to advertise as coordinator while the real one can't be determined, otherwise `null`. */
-  readonly assumedCoordinator: () => number | null;
+  readonly takeovers: Pick<NodeContext["takeovers"], "awaitSuccessor">;
   /** Provides the topics for subscriptions, and the users for memory quotas. */
-  readonly metadata: TopicSource & {
-    readonly state: Pick<MetadataState, "format" | "queues" | "users">;
-  };
+  readonly metadata: TopicSource & { readonly state: Pick<MetadataState, "queues" | "users"> };
   /** Creates the offsets topic if it doesn't exist. */
-  readonly register: () => Promise<void>;
+  readonly ensureOffsetsTopic: () => Promise<void>;
   /** Forwards a non-member's commit to the coordinator. */
-  readonly forwardCommits: (
-    group: string,
-    commits: readonly OffsetCommit[],
-    owner: string,
-  ) => Promise<void>;
+  readonly forwardCommits: (group: string, commits: OffsetCommit[], owner: string) => Promise<void>;
 }
 
 /** An element of the result of {@link GroupCoordinator.list}. */
@@ -163,7 +151,6 @@ export class GroupCoordinator {
     this.writer = new OffsetWriter(this.log, { ...parts, table: parts.committedOffsets.table });
     this.#shares = new GroupShares({
       ...parts,
-      metadata: () => source.state,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
       hasMembers: (name) => this.#groups.get(name)?.group.isUnused === false,
       deleteUnused: (groups, isIdle) => this.#expireUnused(groups, { isIdle }),
@@ -176,15 +163,15 @@ export class GroupCoordinator {
 
   /** Returns the id of the current coordinator node. */
   async coordinator(): Promise<number> {
-    const { assumedCoordinator, awaitSuccessor, isLive, register, routes } = this.#parts;
-    const assumed = assumedCoordinator();
+    const { ensureOffsetsTopic, isolation, isUsable, routes, takeovers } = this.#parts;
+    const assumed = isolation.assumedCoordinator;
     if (assumed !== null) return assumed;
-    if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
-    await awaitSuccessor?.(INTERNAL_OFFSETS_TOPIC);
+    await ensureOffsetsTopic();
+    await takeovers.awaitSuccessor(INTERNAL_OFFSETS_TOPIC);
     const { isSealing, leader } = openSegmentOf(
       await routes.mustFindPartition(INTERNAL_OFFSETS_TOPIC),
     );
-    if (!isSealing && isLive(leader)) return leader;
+    if (!isSealing && isUsable(leader)) return leader;
     throw new GroupError("unavailable", `the group coordinator, node ${leader}, is not available`);
   }
 
@@ -207,8 +194,8 @@ export class GroupCoordinator {
   ): Promise<HeartbeatResult> {
     const { clientId, epoch, instanceId, memberId, pattern } = request;
     validateNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
-    const known = this.#groups.get(groupId)?.group;
-    const patterns = known?.kind === "consumer" ? known.patterns : [];
+    const loaded = this.#groups.get(groupId)?.group;
+    const patterns = loaded?.kind === "consumer" ? loaded.patterns : [];
     await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns, caller);
     return await this.#dispatch<"consumer", HeartbeatResult>(
       { groupId, kind: "consumer", caller, mayCreate: epoch === JOIN_EPOCH },
@@ -251,7 +238,7 @@ export class GroupCoordinator {
       const results = members.map((member) =>
         errorOf(() => coordinated.group.leave(member, nowMs))
       );
-      this.#arm(coordinated);
+      this.#scheduleTick(coordinated);
       return results;
     });
   }
@@ -316,7 +303,8 @@ export class GroupCoordinator {
     offsets: readonly OffsetToCommit[],
   ): Promise<(OffsetCommit | Error)[]> {
     validateNames(groupId);
-    return commitsOf(offsets, { groupId, committedMs: this.#wallMs, routes: this.#parts.routes });
+    const context = { groupId, committedMs: this.#wallMs, routes: this.#parts.routes };
+    return Promise.all(offsets.map((each) => commitOf(each, context).catch((error) => error)));
   }
 
   /** Commits offsets atomically on behalf of a non-member. @throws {GroupError} if the group has members. */
@@ -370,8 +358,8 @@ export class GroupCoordinator {
     }
     group?.validateCommit(member, nowMs);
     return commits.map(({ partition }) => {
-      const known = this.#parts.routes.partitionNow(partition.name);
-      return errorOf(() => known && group?.validateOwnership(member, this.#topics.idOf(known)));
+      const info = this.#parts.routes.partitionNow(partition.name);
+      return errorOf(() => info && group?.validateOwnership(member, this.#topics.idOf(info)));
     });
   }
 
@@ -409,10 +397,10 @@ export class GroupCoordinator {
         : [groupId];
       const reports: MembersReport[] = [];
       for (let i = 0, length = 0; i < names.length && length < REPORTED_CHARS; i++) {
-        const known = this.#groups.get(names[i]!);
+        const loaded = this.#groups.get(names[i]!);
         // Share groups appear in the queue reports instead.
-        if (known === undefined || known.group.kind === "share") continue;
-        const { chars, report } = truncateReport(this.#membersOf(known.group));
+        if (loaded === undefined || loaded.group.kind === "share") continue;
+        const { chars, report } = truncateReport(this.#membersOf(loaded.group));
         reports.push(report);
         length += chars;
       }
@@ -435,37 +423,32 @@ export class GroupCoordinator {
   }
 
   /** Lists all groups. Returns an empty list if this node is not the coordinator. */
-  async list(): Promise<ListedGroup[]> {
-    try {
-      return await this.log.serve(async () => {
-        const { committedOffsets, metadata, routes } = this.#parts;
-        await committedOffsets.refresh();
-        // Ignore leftover offsets of deleted topics: they can't be described or deleted.
-        const withOffsets = new Set(
-          committedOffsets.table.partitions.values().filter(({ topicEpoch, name }) =>
-            routes.partitionNow(name)?.topicEpoch === topicEpoch
-          ).flatMap((partition) => committedOffsets.table.committedOffsetsOf(partition).keys()),
-        );
-        const queues = new Set(metadata.state.queues.byId.values().map(({ name }) => name));
-        for (const name of withOffsets) queues.delete(name);
-        return [...new Set([...this.#groups.keys(), ...withOffsets, ...queues])].map((groupId) => {
-          const { kind = "classic", protocolType = "", state = "empty" } =
-            this.#groups.get(groupId)?.group ??
-              (queues.has(groupId) ? UNUSED_QUEUE : {} as Partial<Group>);
-          return { groupId, kind, protocolType, state };
-        });
+  list(): Promise<ListedGroup[]> {
+    return this.log.serve(async () => {
+      const { committedOffsets, metadata, routes } = this.#parts;
+      await committedOffsets.refresh();
+      // Ignore leftover offsets of deleted topics: they can't be described or deleted.
+      const withOffsets = new Set(
+        committedOffsets.table.partitions.values().filter(({ topicEpoch, name }) =>
+          routes.partitionNow(name)?.topicEpoch === topicEpoch
+        ).flatMap((partition) => committedOffsets.table.committedOffsetsOf(partition).keys()),
+      );
+      const queues = new Set(metadata.state.queues.byId.values().map(({ name }) => name));
+      for (const name of withOffsets) queues.delete(name);
+      return [...new Set([...this.#groups.keys(), ...withOffsets, ...queues])].map((groupId) => {
+        const { kind = "classic", protocolType = "", state = "empty" } =
+          this.#groups.get(groupId)?.group ??
+            (queues.has(groupId) ? UNUSED_QUEUE : {} as Partial<Group>);
+        return { groupId, kind, protocolType, state };
       });
-    } catch (error) {
-      if (error instanceof NotLeaderError) return [];
-      throw error;
-    }
+    }).catch(fallbackOn("notLeader", []));
   }
 
   /** Describes a group. Returns `null` if it doesn't exist. */
   describe(segment: number | null, groupId: string): Promise<DescribedGroup | null> {
     return this.log.serve(async () => {
-      const known = this.#groups.get(groupId)?.group;
-      if (known !== undefined) return known.describe(this.#nameOf);
+      const loaded = this.#groups.get(groupId)?.group;
+      if (loaded !== undefined) return loaded.describe(this.#nameOf);
       if ((await this.fetchOffsets(groupId, null)).size === 0) return null;
       const empty = { generation: 0, protocolType: "", protocol: "", leader: "", members: [] };
       return describeClassic({ kind: "classic", ...empty }, "empty");
@@ -476,18 +459,18 @@ export class GroupCoordinator {
   async delete(segment: number | null, groupId: string): Promise<void> {
     const committed = await this.fetchOffsets(groupId, null);
     await this.log.serve(async () => {
-      const known = this.#groups.get(groupId);
-      if (known === undefined && committed.size === 0) throw groupNotFound(groupId);
-      if (known !== undefined && !known.group.isUnused) {
-        throw new GroupError("notEmpty", notEmptyMessage(this.#membersOf(known.group)));
+      const loaded = this.#groups.get(groupId);
+      if (loaded === undefined && committed.size === 0) throw groupNotFound(groupId);
+      if (loaded !== undefined && !loaded.group.isUnused) {
+        throw new GroupError("notEmpty", notEmptyMessage(this.#membersOf(loaded.group)));
       }
       const commits = this.#tombstonesOf(groupId, committed.keys().take(APPEND_BATCH_MESSAGES));
-      if (known !== undefined) {
+      if (loaded !== undefined) {
         commits.push({ partition: GROUP_STATE, groupId, ...DELETED });
       }
       // ⛔ Remove the group from memory first, so that a later join creates a new group whose state follows the
       // tombstone. Otherwise the member would wait in a deleted group.
-      this.#remove(groupId);
+      this.#removeGroup(groupId);
       await this.writer.appendCommits(commits, TOMBSTONES);
     }, segment);
     // The tombstones of a large group with a long name don't fit into one append.
@@ -535,21 +518,17 @@ export class GroupCoordinator {
     const left = table.partitions.values()
       .filter(({ topicEpoch, name }) => routes.isDeleted({ partition: name, topicEpoch }))
       .flatMap((partition) =>
-        table.committedOffsetsOf(partition).keys().map((groupId) => ({
-          partition,
-          groupId,
-          ...DELETED,
-        }))
+        table.committedOffsetsOf(partition).keys().map((groupId) => ({ partition, groupId }))
       );
-    await this.writer.appendEach(left, (append, commit) => append.commit(commit));
+    await this.writer.appendEach(left, (append, key) => append.commit({ ...key, ...DELETED }));
   }
 
-  #remove(groupId: string): void {
-    const known = this.#groups.get(groupId);
-    if (known === undefined) return;
-    known.timer?.cancel();
+  #removeGroup(groupId: string): void {
+    const loaded = this.#groups.get(groupId);
+    if (loaded === undefined) return;
+    loaded.timer?.cancel();
     this.#groups.delete(groupId);
-    this.#shares.add(known.owner, -known.bytes);
+    this.#shares.add(loaded.owner, -loaded.bytes);
   }
 
   /**
@@ -567,17 +546,12 @@ export class GroupCoordinator {
       );
     });
     return this.writer.appendEach(parts, (append, [name, committed]) => {
-      const known = this.#groups.get(name);
-      if (known !== undefined && !(known.group.isUnused && known.savedMs < beforeMs)) return;
+      const loaded = this.#groups.get(name);
+      if (loaded !== undefined && !(loaded.group.isUnused && loaded.savedMs < beforeMs)) return;
       if (!isIdle(name)) return;
-      this.#remove(name);
+      this.#removeGroup(name);
       for (const stored of committed) append.delete(stored);
     });
-  }
-
-  /** Unloads all groups if this node may have lost ownership. Called periodically while members wait. */
-  check(): void {
-    this.log.check();
   }
 
   /** Unloads all groups. Pending requests fail, so that their members rediscover the coordinator. */
@@ -587,7 +561,7 @@ export class GroupCoordinator {
 
   #release(): void {
     for (const { group } of [...this.#groups.values()]) {
-      this.#remove(group.id);
+      this.#removeGroup(group.id);
       group.close(this.log.notOwnerError());
     }
   }
@@ -624,41 +598,41 @@ export class GroupCoordinator {
               result instanceof Error ? reject(result) : resolve(result);
             request(requireKind(kind, coordinated.group), reply, nowMs);
           });
-          this.#arm(coordinated);
+          this.#scheduleTick(coordinated);
           return response;
         }),
     );
   }
 
   #mustFind(groupId: string): LoadedGroup {
-    const known = this.#groups.get(groupId);
-    if (known !== undefined) return known;
+    const loaded = this.#groups.get(groupId);
+    if (loaded !== undefined) return loaded;
     throw new GroupError("unknownMember", `group ${groupId} not found`);
   }
 
   /** Returns the group, creating it if necessary. An empty group is converted to the requested kind. */
   #findOrCreate(groupId: string, kind: GroupKind, owner: string): LoadedGroup {
-    const known = this.#groups.get(groupId);
-    if (known !== undefined) this.#shares.transfer(known, owner);
+    const loaded = this.#groups.get(groupId);
+    if (loaded !== undefined) this.#shares.transfer(loaded, owner);
     // A share group has no persisted state, so it can't replace a group that has persisted state.
-    const stays = known?.group.kind === kind || !known?.group.isUnused || kind === "share";
-    if (known !== undefined && stays) return known;
-    if (known === undefined) this.#shares.requireCapacity(owner, GROUP_BYTES);
-    const generation = known?.group.generation ?? 0;
+    const stays = loaded?.group.kind === kind || !loaded?.group.isUnused || kind === "share";
+    if (loaded !== undefined && stays) return loaded;
+    if (loaded === undefined) this.#shares.requireCapacity(owner, GROUP_BYTES);
+    const generation = loaded?.group.generation ?? 0;
     const parts = this.#partsOf(groupId);
     const group = kind === "share"
       ? new ShareGroup(parts)
       : kind === "consumer"
       ? new ConsumerGroup(parts, generation)
       : new ClassicGroup(parts, generation);
-    return this.#put(group, { owner, bytes: GROUP_BYTES, savedMs: this.#wallMs });
+    return this.#addGroup(group, { owner, bytes: GROUP_BYTES, savedMs: this.#wallMs });
   }
 
-  #put(
+  #addGroup(
     group: AnyGroup,
     options: Pick<LoadedGroup, "bytes" | "owner" | "savedMs">,
   ): LoadedGroup {
-    this.#remove(group.id);
+    this.#removeGroup(group.id);
     this.#shares.add(options.owner, options.bytes);
     const quotaOwner = options.owner;
     const coordinated = { group, ...options, quotaOwner, timer: null, timerMs: Infinity };
@@ -668,12 +642,12 @@ export class GroupCoordinator {
 
   /** Updates the memory charged for the group's members. @throws {GroupShareError} */
   #resize(groupId: string, memberBytes: number): void {
-    const known = this.#groups.get(groupId);
+    const loaded = this.#groups.get(groupId);
     const bytes = GROUP_BYTES + memberBytes;
-    if (known === undefined || known.bytes === bytes) return;
-    this.#shares.requireCapacity(known.owner, bytes - known.bytes);
-    this.#shares.add(known.owner, bytes - known.bytes);
-    known.bytes = bytes;
+    if (loaded === undefined || loaded.bytes === bytes) return;
+    this.#shares.requireCapacity(loaded.owner, bytes - loaded.bytes);
+    this.#shares.add(loaded.owner, bytes - loaded.bytes);
+    loaded.bytes = bytes;
   }
 
   /** Returns the dependencies for a group of any kind. */
@@ -686,23 +660,17 @@ export class GroupCoordinator {
       topics: this.#topics,
       newId: () => random.uuid(),
       onResize: (bytes: number) => this.#resize(groupId, bytes),
-      save: (
-        state: SavedClassic | SavedConsumers,
-        done: (nowMs: number, error: unknown) => void,
-      ) => void this.#save(groupId, JSON.stringify(state), done),
+      save: (state: SavedClassic | SavedConsumers, done: SaveCallback) =>
+        void this.#save(groupId, JSON.stringify(state), done),
     };
   }
 
   /** Persists the state of a group, and calls `done` when the write is durable or has failed. */
-  async #save(
-    groupId: string,
-    state: string,
-    done: (nowMs: number, error: unknown) => void,
-  ): Promise<void> {
+  async #save(groupId: string, state: string, done: SaveCallback): Promise<void> {
     const error = await this.#saveNow(groupId, state).then(() => null, (reason) => reason);
     done(this.#parts.clock.nowMs(), error);
     const coordinated = this.#groups.get(groupId);
-    if (coordinated !== undefined) this.#arm(coordinated);
+    if (coordinated !== undefined) this.#scheduleTick(coordinated);
   }
 
   /** ⛔ Writes only if the group is still the instance that this coordinator loaded or created. */
@@ -728,11 +696,11 @@ export class GroupCoordinator {
   }
 
   /** Schedules the group's next tick. Heartbeats only postpone deadlines, so they don't need to call this. */
-  #arm(coordinated: LoadedGroup): void {
+  #scheduleTick(coordinated: LoadedGroup): void {
     const { clock } = this.#parts;
     const { group } = coordinated;
     if (this.#groups.get(group.id) !== coordinated) return;
-    if (group.isNew) return this.#remove(group.id);
+    if (group.isNew) return this.#removeGroup(group.id);
     if (group.isUnused) this.#resize(group.id, 0);
     const nowMs = clock.nowMs();
     const dueMs = Math.min(
@@ -744,10 +712,10 @@ export class GroupCoordinator {
     coordinated.timerMs = dueMs;
     coordinated.timer = clock.after(Math.max(0, dueMs - nowMs), () => {
       coordinated.timerMs = Infinity;
-      this.check();
+      this.log.check();
       if (this.#groups.get(group.id) !== coordinated) return;
       group.tick(clock.nowMs());
-      this.#arm(coordinated);
+      this.#scheduleTick(coordinated);
     });
   }
 
@@ -763,7 +731,8 @@ export class GroupCoordinator {
         : ClassicGroup.restore(parts, state, clock.nowMs());
       const owner = table.names.get(groupId)?.owner ?? "";
       const bytes = GROUP_BYTES + commitMetadata.metadata.length;
-      this.#arm(this.#put(group, { owner, bytes, savedMs: commitMetadata.committedMs }));
+      const savedMs = commitMetadata.committedMs;
+      this.#scheduleTick(this.#addGroup(group, { owner, bytes, savedMs }));
     }
   }
 }

@@ -140,9 +140,10 @@ class Pair {
       logger: silentLogger,
       storageQuotas: noStorageQuotas(this.clock),
       initialDelayMs: () => 0,
-      isLive: () => true,
-      assumedCoordinator: () => null,
-      register: () => Promise.resolve(),
+      isUsable: () => true,
+      isolation: { assumedCoordinator: null },
+      takeovers: { awaitSuccessor: () => Promise.resolve() },
+      ensureOffsetsTopic: () => Promise.resolve(),
       forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
       metadata: this.metadata,
     });
@@ -151,8 +152,8 @@ class Pair {
       coordinator: () => coordinator,
       committedOffsets,
       routes,
-      register: () => Promise.resolve(),
-      offsets: () => Promise.resolve({ first: 0, next: 10 }),
+      ensureOffsetsTopic: () => Promise.resolve(),
+      broker: () => ({ offsets: () => Promise.resolve({ first: 0, next: 10, stable: 10 }) }),
     });
     return Object.assign(node, { calls, coordinator });
   }
@@ -183,7 +184,7 @@ class Pair {
     this.#open = { number: this.#open.number + 1, leader, count: null };
     this.#segments.push(this.#open);
     this.#accepted.endOffset = this.#log.length;
-    for (const { coordinator } of this.nodes) coordinator.check();
+    for (const { coordinator } of this.nodes) coordinator.log.check();
   }
 
   commit(node: number, offset: number, member = NON_MEMBER): Promise<unknown[]> {

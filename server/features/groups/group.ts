@@ -39,14 +39,17 @@ export function infoOf(
 /** A response callback. It is called once, possibly after a long delay. */
 export type Reply<T> = (result: T | Error) => void;
 
+/** Called when a write of the group has ended. `error` is `null` if the state is durable. */
+export type SaveCallback = (nowMs: number, error: unknown) => void;
+
 /** Dependencies of any group. `Saved` is the type of its persisted state. */
 export interface GroupParts<Saved> {
   readonly groupId: string;
   readonly newId: () => string;
   /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if that exceeds the quota. */
   readonly onResize: (bytes: number) => void;
-  /** Persists the state, then calls `done` with the current time and the error, if any. */
-  readonly save: (state: Saved, done: (nowMs: number, error: unknown) => void) => void;
+  /** Persists the state, then calls `done`. */
+  readonly save: (state: Saved, done: SaveCallback) => void;
 }
 
 /** The operations that all groups support. Each kind of group adds the requests of its own protocol. */
@@ -134,14 +137,14 @@ export class GroupMembers<
 
   /** @throws {GroupError} `unknownMember`, or `fencedInstance` if another member has the instance id. */
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
-    const known = this.withInstanceId(instanceId);
-    if (known !== undefined && known.id !== memberId) {
+    const instance = this.withInstanceId(instanceId);
+    if (instance !== undefined && instance.id !== memberId) {
       const text = `member ${memberId} of group ${this.#groupId} was fenced: ` +
         `instance id ${instanceId} now belongs to another member`;
       throw new GroupError("fencedInstance", text);
     }
     const member = this.get(memberId);
-    if (member !== undefined && (instanceId === null || known !== undefined)) return member;
+    if (member !== undefined && (instanceId === null || instance !== undefined)) return member;
     throw new GroupError("unknownMember", `member ${memberId} is not in group ${this.#groupId}`);
   }
 

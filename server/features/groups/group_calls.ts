@@ -4,24 +4,25 @@
  * @module
  */
 
-import type { Clock } from "../../../world/mod.ts";
 import {
   mapConcurrently,
   type OffsetChange,
   OffsetOutOfRangeError,
+  type Owned,
   PartitionNeededError,
   type ResetTarget,
   UnknownTopicError,
 } from "../../common/mod.ts";
-import { type CommittedOffsets, INTERNAL_OFFSETS_TOPIC, type OffsetCommit } from "./offsets/mod.ts";
+import type { OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
-import { routeOffsetAt, type Routes } from "../../partitions/mod.ts";
+import { routeOffsetAt } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
-import type { GroupCoordinator } from "./coordinator.ts";
+import type { GroupCoordinator, GroupCoordinatorParts } from "./coordinator.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "./coordinator_calls.ts";
 import type { DescribedGroup } from "./described_group.ts";
 import { GroupError, groupNotFound } from "./group_error.ts";
 import { type MembersReport, notEmptyMessage } from "./member_report.ts";
+import type { FeatureBroker } from "../contract/mod.ts";
 
 /** Declares an RPC for the named coordinator method. The method's first parameter must be the segment. */
 function groupRpc<Name extends keyof GroupCoordinator>(options: { isIdempotent: boolean }) {
@@ -53,18 +54,11 @@ export function serveGroups(coordinator: () => GroupCoordinator): LocalEndpoints
 const LOOKUP_LIMIT = { concurrency: 16 };
 
 /** Dependencies of {@link GroupCalls}. */
-export interface GroupCallsParts {
-  readonly clock: Clock;
+export interface GroupCallsParts
+  extends
+    Pick<GroupCoordinatorParts, "clock" | "committedOffsets" | "ensureOffsetsTopic" | "routes"> {
   readonly coordinator: () => GroupCoordinator;
-  readonly committedOffsets: CommittedOffsets;
-  readonly routes: Routes;
-  /** Creates the offsets topic if it doesn't exist. */
-  readonly register: () => Promise<void>;
-  /** Returns a partition's range of readable offsets. */
-  readonly offsets: (
-    partition: string,
-    topicId: string,
-  ) => Promise<{ first: number; next: number }>;
+  readonly broker: () => Pick<FeatureBroker, "offsets">;
 }
 
 /** The client side of the group RPCs. The broker calls it for administrative operations on groups. */
@@ -93,8 +87,7 @@ export class GroupCalls {
     commits: readonly OffsetCommit[],
     owner: string,
   ): Promise<void> {
-    const { register, routes } = this.#parts;
-    if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
+    await this.#parts.ensureOffsetsTopic();
     await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
   }
 
@@ -138,11 +131,15 @@ export class GroupCalls {
    *
    * @throws {GroupError} if the group has members.
    */
-  async reset(group: string, target: ResetTarget, owner: string = ""): Promise<OffsetChange[]> {
+  async reset(
+    group: string,
+    target: ResetTarget,
+    { owner = "" }: Owned = {},
+  ): Promise<OffsetChange[]> {
     const { clock, committedOffsets, routes } = this.#parts;
     const { isDryRun, partition: index = null, to, topic } = target;
-    const known = await routes.mustFindPartition(partitionName(topic, index ?? 0));
-    const requested = index === null ? known.topic.partitions : [known];
+    const info = await routes.mustFindPartition(partitionName(topic, index ?? 0));
+    const requested = index === null ? info.topic.partitions : [info];
     if (typeof to === "object" && "offset" in to && requested.length > 1) {
       throw new PartitionNeededError(topic, requested.length);
     }
@@ -162,8 +159,8 @@ export class GroupCalls {
       [...before.values()].some(({ commitMetadata }) => commitMetadata !== null);
     const committedMs = Math.max(0, Math.round(clock.wallMs()));
     const commitMetadata = isKafka ? { leaderEpoch: -1, committedMs, metadata: "" } : null;
-    const commits = requested.map((partition, i) => (
-      { partition: identityOf(partition), groupId: group, offset: found[i]!, commitMetadata }
+    const commits = requested.map(({ name, topicEpoch }, i) => (
+      { partition: { name, topicEpoch }, groupId: group, offset: found[i]!, commitMetadata }
     ));
     if (!isDryRun) await this.commitGroupOffsets(group, commits, owner);
     return requested.map(({ index, name }, i) => (
@@ -172,8 +169,8 @@ export class GroupCalls {
   }
 
   async #findOffset({ name, topic }: PartitionInfo, to: ResetTarget["to"]): Promise<number> {
-    const { offsets, routes } = this.#parts;
-    const { first, next } = await offsets(name, routes.topicIds.of(topic));
+    const { broker, routes } = this.#parts;
+    const { first, next } = await broker().offsets(name, routes.topicIds.of(topic));
     if (to === "first") return first;
     if (to === "end") return next;
     if ("time" in to) return (await routeOffsetAt(routes, name, to.time))?.offset ?? next;
@@ -189,9 +186,4 @@ function ifUnknown<T>(none: T): (error: unknown) => T {
     if (error instanceof GroupError && error.problem === "unknownGroup") return none;
     throw error;
   };
-}
-
-/** Returns only the fields that identify the partition in an RPC. */
-function identityOf({ topicEpoch, name }: PartitionInfo): OffsetCommit["partition"] {
-  return { topicEpoch, name };
 }

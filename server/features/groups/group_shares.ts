@@ -58,12 +58,8 @@ export async function findUnused(
   await clock.turns.forEach(table.entries(), (stored) => {
     const { groupId, commitMetadata } = stored;
     const savedMs = table.offsetOf(GROUP_STATE, groupId)?.commitMetadata?.committedMs ?? 0;
-    if (!predicate(groupId, commitMetadata && Math.max(commitMetadata.committedMs, savedMs))) {
-      return;
-    }
-    const committed = found.get(groupId) ?? [];
-    committed.push(stored);
-    found.set(groupId, committed);
+    const usedMs = commitMetadata && Math.max(commitMetadata.committedMs, savedMs);
+    if (predicate(groupId, usedMs)) found.getOrInsert(groupId, []).push(stored);
   });
   return found;
 }
@@ -81,7 +77,7 @@ export interface GroupSharesParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly committedOffsets: Pick<CommittedOffsets, "table">;
-  readonly metadata: () => Pick<MetadataState, "format" | "users">;
+  readonly metadata: { readonly state: Pick<MetadataState, "users"> };
   /** Returns the owner of a group that the coordinator has loaded. */
   readonly liveOwnerOf: (name: string) => string | undefined;
   /** Whether the group has members. */
@@ -117,14 +113,14 @@ export class GroupShares {
 
   /** Whether the owner is a user that no longer exists. Principals that start with `@` are not users. */
   #isRemoved(owner: string): boolean {
-    const { users } = this.#parts.metadata();
+    const { users } = this.#parts.metadata.state;
     return owner !== "" && owner !== ANONYMOUS && !owner.startsWith("@") &&
       !users.byName.has(owner);
   }
 
   #capacityFor(owner: string): number {
     const { committedOffsets, metadata } = this.#parts;
-    const quota = metadata().users.byName.get(owner)?.quota.groupBytes ?? null;
+    const quota = metadata.state.users.byName.get(owner)?.quota.groupBytes ?? null;
     return committedOffsets.table.shares.capacityFor(owner, quota);
   }
 
@@ -143,7 +139,7 @@ export class GroupShares {
   /** @throws {GroupShareError} if the owner's share has no capacity for `bytes` more. */
   requireCapacity(owner: string, bytes: number): void {
     const { shares } = this.#parts.committedOffsets.table;
-    // Groups without an owner were created before owners were recorded, and have no quota.
+    // A call without a principal, such as an internal one, has no quota.
     if (bytes <= 0 || owner === "" || this.#capacityFor(owner) >= bytes) return;
     const mib = (count: number) => `${Math.ceil(count / 1024 / 1024)} MiB`;
     throw new GroupShareError(
@@ -215,17 +211,16 @@ export class GroupShares {
 
   /** Evicts groups, and returns whether the share may have capacity now. Concurrent requests share one eviction. */
   #evictOnce(owner: string, bytes: number): Promise<boolean> {
-    const known = this.#evictions.get(owner);
-    if (known !== undefined) return known;
-    const search = this.#freeCapacity(owner, bytes);
-    this.#evictions.set(owner, search);
-    const end = () => void this.#evictions.delete(owner);
-    search.then((isFound) => isFound ? end() : this.#parts.clock.after(FULL_MS, end), end);
-    return search;
+    return this.#evictions.getOrInsertComputed(owner, () => {
+      const search = this.#freeCapacity(owner, bytes);
+      const end = () => void this.#evictions.delete(owner);
+      search.then((isFound) => isFound ? end() : this.#parts.clock.after(FULL_MS, end), end);
+      return search;
+    });
   }
 
   async #freeCapacity(owner: string, bytes: number): Promise<boolean> {
-    const { clock, committedOffsets: { table }, deleteUnused } = this.#parts;
+    const { clock, committedOffsets: { table }, deleteUnused, logger } = this.#parts;
     const missing = bytes - this.#capacityFor(owner);
     if (missing <= 0) return true;
     // ⛔ Y4: the total exceeds the budget if this node has less memory than an earlier coordinator had. That must not
@@ -234,25 +229,15 @@ export class GroupShares {
     const wanted = Math.max(missing, table.shares.usedBy(owner) * EVICTED_FRACTION);
     const oldest = await this.#oldest(owner, wanted);
     if (oldest.size === 0) return false;
-    this.#log(owner, [...oldest.keys()]);
+    if (this.#evictionLog.admit(clock.nowMs())) {
+      const text = "evicted inactive groups and their offsets; the user reached its memory quota";
+      const [first] = oldest.keys();
+      logger.log("warn", text, { user: owner, groups: oldest.size, first });
+    }
     // ⛔ The scans and appends are asynchronous. A group that commits in the meantime is active, and is not evicted.
     const isIdle = (name: string) => table.names.get(name)?.usedAt === oldest.get(name);
     await deleteUnused(await findUnused(clock, table, (name) => oldest.has(name)), isIdle);
     return true;
-  }
-
-  #log(owner: string, names: readonly string[]): void {
-    const { clock, logger } = this.#parts;
-    if (!this.#evictionLog.admit(clock.nowMs())) return;
-    logger.log(
-      "warn",
-      "evicted inactive groups and their offsets; the user reached its memory quota",
-      {
-        user: owner,
-        groups: names.length,
-        first: names[0]!,
-      },
-    );
   }
 
   /** Selects least recently used groups of the owner and of removed users, up to `bytes`. Returns their `usedAt`. */

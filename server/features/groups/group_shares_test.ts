@@ -4,7 +4,8 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import type { OffsetTable } from "./offsets/mod.ts";
 import { Shares } from "../../quotas/mod.ts";
-import { GroupShareError, GroupShares, type GroupSharesParts } from "./group_shares.ts";
+import { GroupShareError, GroupShares } from "./group_shares.ts";
+import { UserTable } from "../../metadata/mod.ts";
 
 /** Requests more memory while one owner has an idle group of 1,000 bytes. Returns whether that group is evicted. */
 async function isEvicted(bytesMax: number): Promise<boolean> {
@@ -17,7 +18,7 @@ async function isEvicted(bytesMax: number): Promise<boolean> {
     clock,
     logger: silentLogger,
     committedOffsets: { table },
-    metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
+    metadata: { state: { users: new UserTable() } },
     liveOwnerOf: () => undefined,
     hasMembers: () => false,
     deleteUnused: () => Promise.resolve(void (isForgotten = true)),
@@ -48,7 +49,7 @@ Deno.test("GroupShares doesn't evict a group that commits during the scan", asyn
     clock,
     logger: silentLogger,
     committedOffsets: { table },
-    metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
+    metadata: { state: { users: new UserTable() } },
     liveOwnerOf: () => undefined,
     hasMembers: () => false,
     deleteUnused: (found, isIdle) => {

@@ -14,7 +14,6 @@ export * from "./coordinator.ts";
 export * from "./coordinator_calls.ts";
 export * from "./described_group.ts";
 export type { MemberOfGeneration, Reply } from "./group.ts";
-export * from "./group_calls.ts";
 export * from "./group_error.ts";
 export * from "./member_report.ts";
 export { compilePattern } from "./topic_catalog.ts";

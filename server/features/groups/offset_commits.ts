@@ -35,17 +35,8 @@ interface Commit {
   readonly routes: Pick<Routes, "mustFindPartition">;
 }
 
-/** Returns a commit or an error per offset. */
-export function commitsOf(
-  offsets: readonly OffsetToCommit[],
-  commit: Commit,
-): Promise<(OffsetCommit | Error)[]> {
-  return Promise.all(
-    offsets.map((each) => commitOf(each, commit).catch((error) => error as Error)),
-  );
-}
-
-async function commitOf(
+/** Validates one offset, and returns its record. */
+export async function commitOf(
   { isPermanent, leaderEpoch, metadata, offset, partition, topicId }: OffsetToCommit,
   { committedMs, groupId, routes }: Commit,
 ): Promise<OffsetCommit> {

@@ -14,6 +14,7 @@ import {
   GROUP_BYTES_MAX,
   GroupMembers,
   type GroupParts,
+  infoOf,
   MEMBER_BYTES,
   type MemberIdentity,
   MEMBERS_MAX,
@@ -121,11 +122,9 @@ export class ShareGroup implements Group {
       `${topic.id} ${topic.partitions} ${first} ${stride}`
     ).join();
     if (fingerprint !== member.fingerprint) {
-      Object.assign(member, {
-        fingerprint,
-        previousEpoch: request.epoch,
-        epoch: ++this.generation,
-      });
+      member.fingerprint = fingerprint;
+      member.previousEpoch = request.epoch;
+      member.epoch = ++this.generation;
     }
     const isKnown = request.epoch === member.epoch && request.topics === null;
     return { epoch: member.epoch, assignment: isKnown ? null : this.#assignmentOf(member) };
@@ -178,8 +177,8 @@ export class ShareGroup implements Group {
     const all = this.#indexes = new Map<string, Map<Member, number>>();
     for (const member of this.#members.values()) {
       for (const topic of new Set(member.topics)) {
-        const indexes = all.get(topic) ?? new Map<Member, number>();
-        all.set(topic, indexes.set(member, indexes.size));
+        const indexes = all.getOrInsert(topic, new Map());
+        indexes.set(member, indexes.size);
       }
     }
     return all;
@@ -232,19 +231,9 @@ export class ShareGroup implements Group {
 
   describe(): DescribedShare {
     const members = [...this.#members.values()].map((member) => {
-      const { clientHost, clientId, epoch, id, instanceId, rebalanceTimeoutMs, topics } = member;
       const partitions = this.#assignmentOf(member)
         .map(({ name, partitions }) => [name, partitions] as const);
-      return {
-        id,
-        instanceId,
-        clientId,
-        clientHost,
-        rebalanceTimeoutMs,
-        epoch,
-        topics,
-        partitions,
-      };
+      return { ...infoOf(member), epoch: member.epoch, topics: member.topics, partitions };
     });
     return { kind: "share", state: this.state, epoch: this.generation, members };
   }

@@ -8,6 +8,7 @@
 import type { CommittedOffsets, OffsetCommit } from "./offsets/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
+import { BoundedMap } from "../../common/mod.ts";
 
 /** Maximum number of (group, topic) pairs. The least recently updated pair is evicted. */
 const COUNTS_MAX = 1000;
@@ -15,7 +16,7 @@ const COUNTS_MAX = 1000;
 /** Holds the counts since the node started. The group coordinator owns and updates it. */
 export class SkippedRecords {
   readonly #parts: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes };
-  readonly #counts: Map<string, number> = new Map();
+  readonly #counts = new BoundedMap<string, number>(COUNTS_MAX);
 
   constructor(parts: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes }) {
     this.#parts = parts;
@@ -29,20 +30,17 @@ export class SkippedRecords {
   prepare(commits: readonly OffsetCommit[]): () => void {
     const { committedOffsets, routes } = this.#parts;
     const gaps = commits.flatMap(({ groupId: group, offset, partition }) => {
-      const known = routes.partitionNow(partition.name);
-      if (known === undefined || offset === null) return [];
-      const startOffset = logStartOffsetOf(known);
+      const info = routes.partitionNow(partition.name);
+      if (info === undefined || offset === null) return [];
+      const startOffset = logStartOffsetOf(info);
       const committed = committedOffsets.table.offsetOf(partition, group)?.offset ?? startOffset;
       // A consumer that commits an offset below the log start offset has read the records before it.
       if (committed >= startOffset || offset < startOffset) return [];
-      return { group, topic: known.topic.name, count: startOffset - committed };
+      return { group, topic: info.topic.name, count: startOffset - committed };
     });
     return () => {
       for (const { count, group, topic } of gaps) {
-        const key = `${topic} ${group}`, sum = this.countOf(group, topic) + count;
-        this.#counts.delete(key);
-        this.#counts.set(key, sum);
-        if (this.#counts.size > COUNTS_MAX) this.#counts.delete(this.#counts.keys().next().value!);
+        this.#counts.renew(`${topic} ${group}`, this.countOf(group, topic) + count);
       }
     };
   }

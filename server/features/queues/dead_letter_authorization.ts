@@ -4,23 +4,14 @@
  * @module
  */
 
-import { type Operation, RejectedError } from "../../common/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
 import {
   DEAD_LETTER_TOPIC_SETTING,
   defaultDeadLetterTopicOf,
-  type Metadata,
   type QueueInfo,
 } from "../../metadata/mod.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
-
-/** Dependencies of {@link authorizeDeadLetters}. */
-export interface DeadLetterAuthorizationParts {
-  readonly metadata: Pick<Metadata, "state">;
-  /** Returns a user's ACLs. An unknown user has none. */
-  readonly grantedAclsOf: (
-    user: string,
-  ) => { may(what: Operation, on: "topic", name: string): boolean };
-}
+import type { NodeContext } from "../contract/mod.ts";
 
 /**
  * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source topic. Each check
@@ -29,7 +20,7 @@ export interface DeadLetterAuthorizationParts {
  * @throws {RejectedError}
  */
 export function authorizeDeadLetters(
-  { metadata, grantedAclsOf }: DeadLetterAuthorizationParts,
+  { metadata, grantedAclsOf }: Pick<NodeContext, "grantedAclsOf" | "metadata">,
   { queue, settings }: { queue: QueueInfo; settings: QueueSettings },
 ): void {
   const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);

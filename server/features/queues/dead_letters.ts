@@ -9,7 +9,6 @@
  */
 
 import { createHash } from "node:crypto";
-import type { Crc32c } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import {
   errorCodeOf,
@@ -31,16 +30,12 @@ import {
   TOPIC_SETTINGS,
   type TopicInfo,
 } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
-import type { StorageQuotas } from "../../quotas/mod.ts";
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
-import {
-  authorizeDeadLetters,
-  type DeadLetterAuthorizationParts,
-} from "./dead_letter_authorization.ts";
+import { authorizeDeadLetters } from "./dead_letter_authorization.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_types.ts";
 import { DELIVER_AFTER, TARGET_QUEUE_HEADER } from "./control_headers.ts";
+import type { NodeContext } from "../contract/mod.ts";
 
 const HEADER = "__dlq.errors.";
 /** Maximum number of bytes that are decoded from a dead-letter header. */
@@ -60,24 +55,13 @@ const OMITTED = "the source topic has remote.storage.enable=false, and this topi
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
-/** Dependencies for writing and reading dead letters. */
-export interface DeadLetterParts extends DeadLetterAuthorizationParts {
-  readonly routes: Routes;
-  readonly clock: Clock;
-  readonly crc32c: Crc32c;
-  readonly storageQuotas: StorageQuotas;
-  /** Returns a broker that skips authorization. */
-  readonly broker: () => {
-    describeTopic(topic: string): Promise<{ settings: SettingValues } | null>;
-    createTopic(
-      topic: string,
-      spec: { partitions: number; settings: SettingValues },
-      options: { owner: string },
-    ): Promise<{ settings: SettingValues }>;
-    offsets(partition: string): Promise<{ first: number; next: number; stable: number }>;
-    openAppends(): { append(partition: string, batch: Uint8Array): Promise<number> };
-  };
-}
+/** Dependencies for writing and reading dead letters. `broker` skips authorization. */
+export type DeadLetterParts =
+  & Pick<
+    NodeContext,
+    "broker" | "crc32c" | "grantedAclsOf" | "metadata" | "routes" | "storageQuotas"
+  >
+  & { readonly clock: Clock };
 
 /** The queue and partition index that dead letters come from. */
 export interface DeadLetterSource {
@@ -144,11 +128,7 @@ export async function sendDeadLetters(
   const appends = parts.broker().openAppends();
   const { decompression } = parts.routes;
   const encode = ({ message, offset, run }: DeadMessage): EncodedDeadLetter => {
-    const batch = deadLetterOf(
-      parts,
-      { index, quotaOwner, queue, run, offset, isOmitted },
-      message,
-    );
+    const batch = deadLetterOf(parts, { ...source, run, offset, isOmitted }, message);
     charge(parts, quotaOwner, batch);
     return { batch, isCopy: message !== null, offset, run };
   };

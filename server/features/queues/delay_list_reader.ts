@@ -35,8 +35,9 @@ interface CachedPart {
 /** Owns the node's cache of delay list parts, and serializes merges. All queues on the node share it. */
 export class DelayListCache {
   readonly bounds: ListBounds;
+  /** Runs one merge at a time. */
+  readonly merges = new SerialTasks();
   readonly #held: BoundedMap<StoredList, CachedPart>;
-  readonly #merging = new SerialTasks();
 
   /** @param bytesMax Size of the part cache, in bytes. A merge uses up to 13 MB more. */
   constructor(bytesMax: number, bounds: ListBounds = LIST_BOUNDS) {
@@ -53,11 +54,6 @@ export class DelayListCache {
   /** Caches a part. If the cache is full, evicts the part that was read first. */
   hold(list: StoredList, held: CachedPart): void {
     this.#held.renew(list, held);
-  }
-
-  /** Runs a merge after all earlier ones have finished. */
-  runSerially(merge: () => Promise<void>): Promise<void> {
-    return this.#merging.run(merge);
   }
 }
 
@@ -190,14 +186,9 @@ export class DelayListReader {
     const subject = `${this.#subject}, merge`;
     this.#isMerging = true;
     for (let failures = 0; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
+      const merge = () => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject);
       const isDone = partition.hasDiskSpace() &&
-        await lists.runSerially(() =>
-          delayJob.track(this.#merge(() => this.#lists.toMerge()), subject)
-        )
-          .then(
-            () => true,
-            () => false,
-          );
+        await lists.merges.run(merge).then(() => true, () => false);
       if (isDone) failures = 0;
       else await sleep(clock, BACKOFF.delayMs(++failures, random));
     }
@@ -217,7 +208,7 @@ export class DelayListReader {
           `not enough disk space to rewrite the delayed-message index of partition ${this.#subject}`,
         );
       }
-      await partition.parts.lists.runSerially(() => this.#merge(oldest));
+      await partition.parts.lists.merges.run(() => this.#merge(oldest));
     }
   }
 

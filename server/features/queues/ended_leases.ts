@@ -9,7 +9,7 @@
  */
 
 import type { Span } from "./queue_types.ts";
-import { type SpanAllowance, SPANS_MIN, UNLIMITED_SPANS } from "./span_memory.ts";
+import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
 /** Maximum entries in each of the two lists. The oldest entry is evicted at this limit, or earlier if memory is low. */
 const SPANS_MAX = 512;
@@ -27,7 +27,7 @@ export interface LeaseHistory {
 /** Records the ended leases and dead-lettered messages of a queue. Its `QueueState` owns and calls it. */
 export class EndedLeases {
   /** The memory limit. `LeaderQueue` sets it. */
-  allowance: SpanAllowance = UNLIMITED_SPANS;
+  allowance: SpanAllowance | null = null;
   /** Ended leases, oldest first. */
   readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
   readonly #dead: Span[] = [];
@@ -70,7 +70,7 @@ export class EndedLeases {
 
   /** Reports the number of entries to the memory allowance. Returns how many more entries fit. */
   #count(): number {
-    return this.allowance.hold(this.#spans.length + this.#dead.length);
+    return this.allowance?.hold(this.#spans.length + this.#dead.length) ?? Infinity;
   }
 
   /** Indexes the entries for a span in one pass, so that each lookup takes constant time. */

@@ -35,7 +35,7 @@ import type {
 import {
   HELD_DATE_MS,
   messagesWith,
-  readMessages,
+  readMessage,
   type ReadSpan,
   recordsWith,
 } from "./queue_reads.ts";
@@ -49,7 +49,7 @@ import {
 } from "./queue_state.ts";
 import type { CurrentTime, Run } from "./queue_types.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
-import type { OpenAllowance } from "./span_memory.ts";
+import { SpanAllowance } from "./span_memory.ts";
 
 /** Maximum number of reads per take request, so that other requests aren't starved. */
 const READS_MAX = 32;
@@ -85,13 +85,14 @@ type TimedTakeRequest = AcquireRequest & { readonly deadlineMs: number };
 export class LeaderQueue {
   /** The user whose quota is charged for the queue's writes: the last caller, or initially the queue's owner. */
   quotaOwner: string;
+  readonly lists: DelayListReader;
+  readonly gaps: GapScanner;
+
   readonly #partition: PartitionQueues;
   readonly #info: QueueInfo;
   readonly #state: QueueState;
-  readonly #lists: DelayListReader;
-  readonly #gaps: GapScanner;
-  readonly #gapAllowance: OpenAllowance;
-  readonly #leaseAllowance: OpenAllowance;
+  readonly #gapAllowance: SpanAllowance;
+  readonly #leaseAllowance: SpanAllowance;
   /** Serializes take requests. Concurrent ones would read the same messages. */
   readonly #taking = new SerialTasks();
   #timer: { timer: Timer; atMs: number } | null = null;
@@ -116,43 +117,28 @@ export class LeaderQueue {
     this.#info = info;
     this.quotaOwner = info.owner;
     this.#state = state;
-    this.#lists = new DelayListReader(partition, {
+    this.lists = new DelayListReader(partition, {
       queue: info.name,
       state,
       onChange: () => this.#tick(),
     });
     const settings = () => this.#settings;
     const { endedLeases, gaps } = partition.parts.pendingMessageMemory;
-    const allowance = this.#gapAllowance = gaps.open(info.owner);
-    this.#gaps = new GapScanner(partition, { name: info.name, state, settings, allowance });
-    state.limitEndedLeases(this.#leaseAllowance = endedLeases.open(info.owner));
-    this.#gaps.schedule();
+    const allowance = this.#gapAllowance = new SpanAllowance(gaps, info.owner);
+    this.gaps = new GapScanner(partition, { name: info.name, state, settings, allowance });
+    state.limitEndedLeases(this.#leaseAllowance = new SpanAllowance(endedLeases, info.owner));
+    this.gaps.schedule();
     this.#tick();
-  }
-
-  /** Called when the partition has new messages. */
-  onNewData(): void {
-    this.#gaps.schedule();
   }
 
   end(): void {
     this.#hasEnded = true;
     this.#countMemory();
     this.#timer?.timer.cancel();
-    this.#lists.end();
-    this.#gaps.end();
+    this.lists.end();
+    this.gaps.end();
     this.#gapAllowance.close();
     this.#leaseAllowance.close();
-  }
-
-  /** Called before a state record is encoded. */
-  beforeRecord(at: CurrentTime): void {
-    this.#lists.beforeRecord(at);
-  }
-
-  /** See {@link DelayListReader.carry}. */
-  carryLists(lastSegment: number): Promise<void> {
-    return this.#lists.carry(lastSegment);
   }
 
   get #settings(): QueueSettings {
@@ -162,7 +148,7 @@ export class LeaderQueue {
   /** Whether a take request may find a message now. */
   hasWork(): boolean {
     const { end } = this.#partition.readableRange(this.#settings), at = this.#partition.now();
-    return this.#state.hasWork(end, at, this.#settings) || this.#lists.isBusy(at);
+    return this.#state.hasWork(end, at, this.#settings) || this.lists.isBusy(at);
   }
 
   /** See {@link QueueState.isDeferred}. */
@@ -241,11 +227,11 @@ export class LeaderQueue {
       // Persist the loss. Otherwise the next leader would count it again.
       if (read.unreadable.length > 0) partition.changed();
       if (read.invalid.length > 0) this.#handleInvalid(read, at);
-      if (state.stored.next > from) this.#gaps.schedule();
+      if (state.stored.next > from) this.gaps.schedule();
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
-      let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.advance(at));
+      let ms = Math.min(this.#expiresMs - at.nowMs, this.lists.advance(at));
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
-      this.#arm(at, ms);
+      this.#scheduleTick(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
       const lent = wanted.onBorrowed && read.lend(span, wanted.onBorrowed);
       const records = isPortable
@@ -385,13 +371,13 @@ export class LeaderQueue {
     const { end, first } = this.#partition.readableRange(this.#settings);
     const at = this.#partition.now();
     this.#countMemory();
-    if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.advance(at));
+    if (this.#state.stored.lists.length > 0) this.#scheduleTick(at, this.lists.advance(at));
     const { next } = this.#state.stored;
-    const lost = this.#state.skipTo(first, this.#gaps.messagesIn({ first: next, end: first }));
+    const lost = this.#state.skipTo(first, this.gaps.messagesIn({ first: next, end: first }));
     if (lost > 0 || next < first) {
       this.#partition.parts.onLost(lost);
       this.#partition.changed();
-      this.#arm(at, 0); // there may be capacity to pull from the delay lists now
+      this.#scheduleTick(at, 0); // there may be capacity to pull from the delay lists now
     }
     if (at.nowMs >= this.#expiresMs) {
       if (this.#state.expire(at, this.#settings)) this.#partition.changed();
@@ -414,7 +400,7 @@ export class LeaderQueue {
     this.#countMemory();
     const { runs } = this.#state.stored;
     this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
-    this.#arm(at, Math.min(this.#lists.advance(at), this.#state.msUntilChange(at)));
+    this.#scheduleTick(at, Math.min(this.lists.advance(at), this.#state.msUntilChange(at)));
     if (runs.some(({ cause }) => cause !== null)) this.#markArchiving();
     this.#wakeWorkers();
   }
@@ -431,7 +417,7 @@ export class LeaderQueue {
   }
 
   /** Sets the timer to fire after at most `ms`. */
-  #arm({ nowMs }: CurrentTime, ms: number): void {
+  #scheduleTick({ nowMs }: CurrentTime, ms: number): void {
     const delayMs = Math.min(Math.max(Math.ceil(ms), 1), TIMER_MS_MAX);
     const atMs = nowMs + delayMs;
     if (ms === Infinity || this.#hasEnded || (this.#timer?.atMs ?? Infinity) <= atMs) return;
@@ -448,7 +434,7 @@ export class LeaderQueue {
       this.#update();
     } catch (error) {
       if (!isNotLeading(error)) throw error;
-      this.#arm(this.#partition.now(), DEAD_LETTER_BACKOFF.minMs);
+      this.#scheduleTick(this.#partition.now(), DEAD_LETTER_BACKOFF.minMs);
     }
   }
 
@@ -539,23 +525,17 @@ export class LeaderQueue {
 
   /** Redrives the dead letter at one offset of the dead-letter topic. Resolves when that is committed. */
   redriveSingle(
-    { deadLetterOffset, mayAppend, topic }: {
-      mayAppend: boolean;
-      topic: string;
-      deadLetterOffset: number;
-    },
+    { offset, topic }: { topic: string; offset: number },
+    { mayAppend }: { mayAppend: boolean },
   ): Promise<RedriveOutcome> {
-    return this.#redrive(mayAppend, (redrive) => redrive.one(topic, deadLetterOffset));
+    return this.#redrive(mayAppend, (redrive) => redrive.one(topic, offset));
   }
 
   async #redrive<T>(mayAppend: boolean, run: (redrive: Redrive) => Promise<T>): Promise<T> {
-    const options = {
-      queue: this.#info,
-      state: this.#state,
-      quotaOwner: this.quotaOwner,
-      mayAppend,
-    };
-    const result = await run(new Redrive(this.#partition, options));
+    const source = { queue: this.#info, index: this.#partition.index, quotaOwner: this.quotaOwner };
+    const result = await run(
+      new Redrive(this.#partition, { source, state: this.#state, mayAppend }),
+    );
     this.#wakeWorkers();
     await this.#partition.commit();
     return result;
@@ -565,12 +545,12 @@ export class LeaderQueue {
   async report({ mayRead }: { mayRead: boolean }): Promise<PartitionQueueReport> {
     const partition = this.#partition, state = this.#state;
     if (mayRead && state.stored.next < this.#update().end) {
-      const scan = this.#gaps.scan({ isForReport: true });
+      const scan = this.gaps.scan({ isForReport: true });
       await withLimit(partition.parts.clock, SCAN_WAIT_MS_MAX, scan);
     }
     const { at, end } = this.#update();
     const { dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
-    const { delayed, due, ...counts } = state.counts(at), inLists = this.#lists.counts(at);
+    const { delayed, due, ...counts } = state.counts(at), inLists = this.lists.counts(at);
     const workers = new Map<string, number>();
     for (const { end, first, lease } of runs) {
       if (lease === null || (workers.size >= WORKERS_MAX && !workers.has(lease.worker))) continue;
@@ -582,7 +562,7 @@ export class LeaderQueue {
       partition: partition.index,
       start: state.start,
       end,
-      waiting: due + inLists.due + this.#gaps.messagesIn({ first: next, end }),
+      waiting: due + inLists.due + this.gaps.messagesIn({ first: next, end }),
       delayed: delayed + inLists.delayed,
       ...counts,
       retried,
@@ -590,8 +570,8 @@ export class LeaderQueue {
       lost,
       deadLetters: pendingCountOf(deadLetterRanges),
       deadLetterRanges,
-      isFull: state.unacquired >= WAITING_MAX && !this.#lists.needsList(at),
-      problem: this.#problem ?? this.#lists.problem ?? this.#memoryProblem(end) ??
+      isFull: state.unacquired >= WAITING_MAX && !this.lists.needsList(at),
+      problem: this.#problem ?? this.lists.problem ?? this.#memoryProblem(end) ??
         this.#timingProblem(at),
       workers: [...workers].map(([worker, acquired]) => ({ worker, acquired })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
@@ -631,9 +611,9 @@ export class LeaderQueue {
   async #timeOf(offset: number): Promise<number | null> {
     if (this.#oldest.offset !== offset) {
       const { name, parts: { routes } } = this.#partition;
-      const read = await readMessages(routes, name, { offset, count: 1 }).catch(() => null);
-      if (read === null) return null;
-      this.#oldest = { offset, timestampMs: read.messages[0]?.timestampMs ?? -1 };
+      const message = await readMessage(routes, name, offset).catch(() => null);
+      if (message === null) return null;
+      this.#oldest = { offset, timestampMs: message?.timestampMs ?? -1 };
     }
     return this.#oldest.timestampMs < 0 ? null : this.#oldest.timestampMs;
   }

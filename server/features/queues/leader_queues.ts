@@ -121,8 +121,8 @@ export class LeaderQueues {
   settingsOf(queue: QueueInfo): QueueSettings {
     const overrides = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
       NO_SETTINGS;
-    const known = this.#settings.get(queue);
-    if (known?.overrides === overrides) return known;
+    const cached = this.#settings.get(queue);
+    if (cached?.overrides === overrides) return cached;
     const settings = new QueueSettings(queue, { overrides, random: this.#parts.random });
     this.#settings.set(queue, settings);
     return settings;
@@ -258,8 +258,10 @@ export class LeaderQueues {
       ready.partitions.add(name);
       let mayHaveMore = true;
       try {
-        const known = metadata.state.partitions.get(name);
-        const partition = known && !this.#isIdle(info, known) ? this.#partitionOf(name) : undefined;
+        const current = metadata.state.partitions.get(name);
+        const partition = current && !this.#isIdle(info, current)
+          ? this.#partitionOf(name)
+          : undefined;
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
         if (queue) queue.quotaOwner = request.quotaOwner;
@@ -285,12 +287,11 @@ export class LeaderQueues {
   }
 
   #readyOf(info: QueueInfo): ReadyPartitions {
-    const known = this.#ready.get(info.id);
-    if (known !== undefined) return known;
-    const ready = new ReadyPartitions();
-    for (const led of this.#ledOf(info)) if (!this.#isIdle(info, led)) ready.add(led.name);
-    this.#ready.set(info.id, ready);
-    return ready;
+    return this.#ready.getOrInsertComputed(info.id, () => {
+      const ready = new ReadyPartitions();
+      for (const led of this.#ledOf(info)) if (!this.#isIdle(info, led)) ready.add(led.name);
+      return ready;
+    });
   }
 
   #ledOf({ topic }: QueueInfo): PartitionInfo[] {
@@ -301,8 +302,8 @@ export class LeaderQueues {
 
   /** Returns the partition's queues, or `undefined` if another node leads it. */
   #partitionOf(name: string): PartitionQueues | undefined {
-    const known = this.#partitions.get(name);
-    if (known !== undefined) return known;
+    const existing = this.#partitions.get(name);
+    if (existing !== undefined) return existing;
     const info = this.#parts.routes.partitionNow(name);
     if (info === undefined || openSegmentOf(info).leader !== this.#parts.routes.nodeId) return;
     const partition = new PartitionQueues(this.#parts, info);

@@ -111,17 +111,17 @@ export class MemberIsolation {
 
   /** Acquires messages that are safe to deliver. Returns `null` if the member must first acknowledge others. */
   async take<R extends Round>(request: MemberFetch<R>): Promise<R | null> {
-    const key = keyOf(request.queue, request.holder), known = this.#find(key);
-    if (known !== undefined) {
+    const key = keyOf(request.queue, request.holder), tracked = this.#find(key);
+    if (tracked !== undefined) {
       // A new session implies that the leases of the previous one have ended.
-      if (known.session !== request.session) Object.assign(known, { held: 0, isolated: null });
-      if (known.isolated !== null) return null;
-      if (known.claims.size > 0 && await this.#isClaimedElsewhere(key, known)) return null;
-      if (known.isClaimed && !await this.#claim(key)) return null;
+      if (tracked.session !== request.session) Object.assign(tracked, { held: 0, isolated: null });
+      if (tracked.isolated !== null) return null;
+      if (tracked.claims.size > 0 && await this.#isClaimedElsewhere(key, tracked)) return null;
+      if (tracked.isClaimed && !await this.#claim(key)) return null;
     }
-    const isBusy = known !== undefined && known.held > 0;
+    const isBusy = tracked !== undefined && tracked.held > 0;
     const round = await request.take({ isBusy }), [first] = round.acquired;
-    if (known !== undefined) known.isClaimed = round.isDeferred;
+    if (tracked !== undefined) tracked.isClaimed = round.isDeferred;
     if (first === undefined) return round.isDeferred ? null : round;
     const member = this.#findOrAdd(key);
     member.session = request.session;

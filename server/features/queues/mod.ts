@@ -19,21 +19,13 @@
  */
 
 export { FREE_CLOSES_MAX } from "./delivery.ts";
-export { ForwardedTakes } from "./forwarded_takes.ts";
 export * from "./pending_message_memory.ts";
-export * from "./delay_list_reader.ts";
-export * from "./leader_queues.ts";
-export { MemberIsolation } from "./member_isolation.ts";
-export * from "./delay_lists.ts";
 export * from "./queue_messages.ts";
 export * from "./queue_metrics.ts";
-export * from "./queue_record.ts";
 export * from "./queue_reports.ts";
 export type { SeekChange, SeekTarget } from "./queue_seek.ts";
 export * from "./queue_settings.ts";
 export * from "./queue_state.ts";
-export * from "./queue_types.ts";
-export { serveQueues } from "./queue_rpc.ts";
 export * from "./queues.ts";
 export { REDRIVEN_MAX } from "./redrive.ts";
 export * from "./control_headers.ts";

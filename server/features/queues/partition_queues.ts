@@ -154,7 +154,7 @@ export class PartitionQueues {
   /** Called when the partition has new messages. */
   onNewData(): void {
     for (const [id, queue] of this.#queues) {
-      queue.onNewData();
+      queue.gaps.schedule();
       this.parts.onWork(id, this.name);
     }
   }
@@ -240,11 +240,10 @@ export class PartitionQueues {
 
   /** Opens a queue. Loads its state, or initializes it if there is none. */
   open(info: QueueInfo): Promise<LeaderQueue> {
-    const known = this.#queues.get(info.id) ?? this.#opening.get(info.id);
-    if (known !== undefined) return Promise.resolve(known);
-    const opening = this.#open(info).finally(() => this.#opening.delete(info.id));
-    this.#opening.set(info.id, opening);
-    return opening;
+    const queue = this.#queues.get(info.id);
+    if (queue !== undefined) return Promise.resolve(queue);
+    const start = () => this.#open(info).finally(() => this.#opening.delete(info.id));
+    return this.#opening.getOrInsertComputed(info.id, start);
   }
 
   /** Commits the queue's start offset without opening it. Used for empty partitions. */
@@ -296,7 +295,7 @@ export class PartitionQueues {
       if (info === undefined) {
         throw new UnavailableError(`queue ${id} of ${this.name} is not in local metadata yet`);
       }
-      await (await this.open(info)).carryLists(lastSegment);
+      await (await this.open(info)).lists.carry(lastSegment);
     }
     // A list may have been removed only in memory, or its write may be in flight.
     await this.commit();
@@ -409,7 +408,7 @@ export class PartitionQueues {
     this.#next = null;
     try {
       const { number, queues } = this.requireLeader(), at = this.now();
-      for (const queue of this.#queues.values()) queue.beforeRecord(at);
+      for (const queue of this.#queues.values()) queue.lists.beforeRecord(at);
       // ⛔ A list and the first record that references it are appended atomically. A retry includes the list again.
       const lists = this.#lists(), unsaved = lists.filter((list) => list.unsaved !== null);
       const parts: Uint8Array[] = [];

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { errorCodeOf } from "../../common/mod.ts";
+import { fallbackOn } from "../../common/mod.ts";
 import { logStartOffsetOf, type QueueInfo } from "../../metadata/mod.ts";
 import { findHighWatermark, type Routes } from "../../partitions/mod.ts";
 import { findDeadLetters, type FoundDeadLetter } from "./dead_letters.ts";
@@ -61,8 +61,8 @@ export async function listPendingDeadLetters(
   for (let count = 0; count < PAGE_READS_MAX && offset < range.end; count++) {
     const found = await readDeadLetters(routes, { quotaOwner, queue, topic, offset });
     for (const deadLetter of found.deadLetters) {
-      const known = byPartition.get(deadLetter.partition);
-      if (known === undefined || !isPending(known, deadLetter.deadLetterOffset)) continue;
+      const pending = byPartition.get(deadLetter.partition);
+      if (pending === undefined || !isPending(pending, deadLetter.deadLetterOffset)) continue;
       if (deadLetters.length === PAGE_DEAD_LETTERS_MAX) {
         return { topic, deadLetters, next: deadLetter.deadLetterOffset };
       }
@@ -107,11 +107,9 @@ async function rangeOf(
   routes: Routes,
   topic: string,
 ): Promise<{ first: number; end: number } | null> {
-  try {
+  const find = async () => {
     const end = await findHighWatermark(routes, topic);
     return { first: logStartOffsetOf(await routes.mustFindPartition(topic)), end };
-  } catch (error) {
-    if (errorCodeOf(error) === "unknownTopic") return null;
-    throw error;
-  }
+  };
+  return await find().catch(fallbackOn("unknownTopic", null));
 }

@@ -10,7 +10,7 @@
  */
 
 import { Shares } from "../../quotas/mod.ts";
-import { SpanMemory } from "./span_memory.ts";
+import { SPAN_BYTES } from "./span_memory.ts";
 
 /** Memory of a single-message run, including its lease and the copy of its last persisted state, in bytes. */
 export const PENDING_MESSAGE_BYTES = 200;
@@ -20,21 +20,23 @@ const SPANS_FRACTION = 1 / 14;
 
 /** Accounts for a node's pending messages and spans, with a fair share per user. `LeaderQueue` calls it. */
 export class PendingMessageMemory {
-  readonly gaps: SpanMemory;
-  readonly endedLeases: SpanMemory;
+  /** The number of spans of each kind. See `SpanAllowance`. */
+  readonly gaps: Shares;
+  readonly endedLeases: Shares;
   readonly #shares: Shares;
 
   constructor(bytesMax: number) {
-    this.gaps = new SpanMemory(SPANS_FRACTION * bytesMax);
-    this.endedLeases = new SpanMemory(SPANS_FRACTION * bytesMax);
+    const spansMax = Math.floor(SPANS_FRACTION * bytesMax / SPAN_BYTES);
+    this.gaps = new Shares(spansMax);
+    this.endedLeases = new Shares(spansMax);
     this.#shares = new Shares(
       Math.floor((1 - 2 * SPANS_FRACTION) * bytesMax / PENDING_MESSAGE_BYTES),
     );
   }
 
   get usedBytes(): number {
-    return this.#shares.total * PENDING_MESSAGE_BYTES + this.gaps.usedBytes +
-      this.endedLeases.usedBytes;
+    const spans = this.gaps.total + this.endedLeases.total;
+    return this.#shares.total * PENDING_MESSAGE_BYTES + spans * SPAN_BYTES;
   }
 
   /** Adds to the number of in-memory messages of the owner's queues. A negative count releases memory. */

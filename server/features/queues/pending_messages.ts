@@ -7,7 +7,7 @@
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { PendingMessage } from "./queue_messages.ts";
-import { readMessages } from "./queue_reads.ts";
+import { readMessage } from "./queue_reads.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Run } from "./queue_types.ts";
 
@@ -63,7 +63,7 @@ export async function pendingMessages(
   for (const entry of shown) {
     const { offset } = entry;
     if (offset < partition.readableRange().first) continue;
-    await readMessages(routes, name, { offset, count: 1 }).then(({ messages: [message] }) => {
+    await readMessage(routes, name, offset).then((message) => {
       if (message?.offset !== offset) return; // compaction has removed the message
       listed.push({
         ...entry,

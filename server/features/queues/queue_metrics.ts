@@ -17,7 +17,7 @@ import {
 } from "../../metrics/mod.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import { DELAYED_MAX } from "./delay_lists.ts";
-import { queueReport } from "./queue_reports.ts";
+import { type QueueReport, queueReport } from "./queue_reports.ts";
 
 /** Cache lifetime of the statistics, and maximum time that a caller waits for a refresh, in milliseconds. */
 const AGE_MS_MAX = 5000;
@@ -26,25 +26,18 @@ const WAIT_MS_MAX = 200;
 const ROWS_MAX = 1000;
 
 /** The statistics of a queue in the partitions that one node leads. */
-export interface QueueRow {
-  queue: string;
-  topic: string;
-  waiting: number;
-  acquired: number;
-  delayed: number;
+export interface QueueRow extends
+  Pick<
+    QueueReport,
+    "acquired" | "delayed" | "isFull" | "problem" | "queue" | "retried" | "topic" | "waiting"
+  > {
   /** The largest number of delayed messages in any one partition. */
   delayedMax: number;
-  /** Number of redeliveries since the queue was created. */
-  retried: number;
   /** Number of workers that hold leases, up to 100. */
   workers: number;
   deadLetters: number;
   /** Age of the first available message, or 0 if there is none. */
   oldestMs: number;
-  /** Whether delivery of new messages has stopped because too many are delayed. */
-  isFull: boolean;
-  /** A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is none. */
-  problem: string | null;
 }
 
 /** Dependencies of {@link QueueMeter}. */
@@ -57,7 +50,7 @@ export interface QueueMeterParts {
 /** Caches the queue statistics. The metrics and the node's status report read it. */
 export class QueueMeter {
   readonly #parts: QueueMeterParts;
-  #known = { rows: [] as QueueRow[], atMs: -Infinity };
+  #cached = { rows: [] as QueueRow[], atMs: -Infinity };
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineMetrics({
@@ -112,11 +105,11 @@ export class QueueMeter {
   async now(): Promise<readonly QueueRow[]> {
     const { clock, metadata } = this.#parts;
     if (metadata.state.queues.byId.size === 0) return [];
-    if (clock.nowMs() - this.#known.atMs > AGE_MS_MAX) {
+    if (clock.nowMs() - this.#cached.atMs > AGE_MS_MAX) {
       this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
       await withLimit(clock, WAIT_MS_MAX, this.#refreshing);
     }
-    return this.#known.rows;
+    return this.#cached.rows;
   }
 
   async #refresh(): Promise<void> {
@@ -141,7 +134,7 @@ export class QueueMeter {
       };
     });
     rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.waiting - a.waiting);
-    this.#known = { rows: rows.slice(0, ROWS_MAX), atMs: clock.nowMs() };
+    this.#cached = { rows: rows.slice(0, ROWS_MAX), atMs: clock.nowMs() };
   }
 }
 

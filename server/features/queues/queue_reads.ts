@@ -324,25 +324,20 @@ export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c)
   }
 }
 
-/**
- * Reads up to `count` messages from `offset`. It includes unstable and aborted messages, which a queue may have
- * delivered. `end` is the offset for the next read.
- */
-export async function readMessages(
+/** Reads the first message at or after `offset`, even an unstable or aborted one, which a queue may have delivered. */
+export async function readMessage(
   routes: Routes,
   partition: string,
-  { count, offset }: { offset: number; count: number },
-): Promise<{ messages: Message[]; end: number }> {
+  offset: number,
+): Promise<Message | undefined> {
   const { decompression } = routes;
-  const records = await readRecords(routes, partition, { offset, count });
+  const records = await readRecords(routes, partition, { offset, count: 1 });
   if (decompression.mustWait(records.bytes.length)) await decompression.next();
   const reader = new MessageReader(records, { offset, decompression });
-  const messages: Message[] = [];
-  while (messages.length < count && reader.next()) messages.push(reader.message());
-  return { messages, end: messages.length < count ? reader.endOffset : reader.offset + 1 };
+  return reader.next() ? reader.message() : undefined;
 }
 
-/** Like {@link readMessages}, but returns a copy of the log records that contain the messages. */
+/** Returns a copy of the log records with up to `count` messages from `offset`, including unstable and aborted ones. */
 export async function readRecords(
   routes: Routes,
   partition: string,

@@ -32,9 +32,9 @@ export async function startOffsetOf(
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)
     ];
-  const known = routes.partitionNow(name)!, entry = openThen(known.segments)!;
+  const info = routes.partitionNow(name)!, entry = openThen(info.segments)!;
   const { baseOffset, count } =
-    openThen([...await segmentsIn(routes, { partition: known, entry })]) ??
+    openThen([...await segmentsIn(routes, { partition: info, entry })]) ??
       entry;
   const lastStart = count === null ? end : baseOffset + count;
   return Math.min(end, Math.max(first, baseOffset, Math.min(lastStart, await offsetAt(createdMs))));

@@ -104,14 +104,6 @@ export interface StoredQueue {
   deadLetterRanges: DeadLetterRange[];
 }
 
-/** Number of messages before `next` in each state. */
-export interface QueueCounts {
-  due: number;
-  delayed: number;
-  acquired: number;
-  archiving: number;
-}
-
 const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
 
 /** Owns the runs and leases of one queue in one partition. `LeaderQueue` calls it. */
@@ -179,7 +171,8 @@ export class QueueState {
     return this.#isDeferred;
   }
 
-  counts({ dateMs }: CurrentTime): QueueCounts {
+  /** Counts the messages before `next` in each state. */
+  counts({ dateMs }: CurrentTime): Record<"acquired" | "archiving" | "delayed" | "due", number> {
     const counts = { due: 0, delayed: 0, acquired: this.#acquired, archiving: 0 };
     for (const run of this.stored.runs) {
       if (run.lease !== null) continue;
@@ -603,16 +596,16 @@ export class QueueState {
     if (run === undefined || run.cause === null || run.dateMs !== archiving.dateMs) return;
     this.#change({ first: offset, end: offset + 1 }, () => []);
     if (deadLetter === null) return;
-    const known = this.stored.deadLetterRanges.find(({ topic }) => topic === deadLetter.topic);
-    const others = this.stored.deadLetterRanges.filter((each) => each !== known).slice(
+    const range = this.stored.deadLetterRanges.find(({ topic }) => topic === deadLetter.topic);
+    const others = this.stored.deadLetterRanges.filter((each) => each !== range).slice(
       1 - DEAD_LETTER_TOPICS_MAX,
     );
     this.stored.deadLetterRanges = [...others, {
       topic: deadLetter.topic,
-      from: Math.min(deadLetter.offset, known?.from ?? Infinity),
-      count: (known?.count ?? 0) + 1,
+      from: Math.min(deadLetter.offset, range?.from ?? Infinity),
+      count: (range?.count ?? 0) + 1,
       // Offsets are reused if the topic was deleted and re-created.
-      redriven: known?.redriven.filter((offset) => offset !== deadLetter.offset) ?? [],
+      redriven: range?.redriven.filter((offset) => offset !== deadLetter.offset) ?? [],
     }];
   }
 

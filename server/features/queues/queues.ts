@@ -6,11 +6,12 @@
  * @module
  */
 
-import { Backoff, type Clock, type Random, sleep, untilAborted } from "../../../world/mod.ts";
+import { Backoff, sleep, untilAborted } from "../../../world/mod.ts";
 import {
   InvalidSettingError,
   mapConcurrently,
   OutcomeUnknownError,
+  type Owned,
   partitionsMaxForMemory,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
@@ -21,14 +22,7 @@ import {
   wireMessage,
   withLimit,
 } from "../../common/mod.ts";
-import {
-  isInternal,
-  type Metadata,
-  openSegmentOf,
-  partitionName,
-  type QueueInfo,
-} from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import { isInternal, openSegmentOf, partitionName, type QueueInfo } from "../../metadata/mod.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
@@ -61,7 +55,6 @@ import {
 import { GROUP_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
-import type { Span } from "./queue_types.ts";
 
 /** Maximum length of a queue name, in characters. */
 export const QUEUE_NAME_CHARS_MAX = 255;
@@ -83,12 +76,6 @@ const FILL_WAIT_MS_MAX = 250;
 const PARTITION_LIMIT = { concurrency: 64 };
 /** Maximum number of partitions in one listing of pending messages. */
 const LISTED_PARTITIONS_MAX = 4;
-const INDEPENDENT_ACKS = { isAllOrNothing: false };
-
-/** The user whose quotas are charged for what the call creates and stores. Default: none. */
-export interface Owned {
-  readonly owner?: string;
-}
 
 /** The user whose ACLs authorize the dead-letter settings (`DeadLetterSettingChange.user`). */
 interface WithAuthorizer {
@@ -139,11 +126,8 @@ interface RemoteWait {
 }
 
 /** Dependencies of {@link Queues}. */
-export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly metadata: Metadata;
-  readonly routes: Routes;
+export interface QueuesParts
+  extends Pick<QueueParts, "clock" | "dates" | "logger" | "metadata" | "random" | "routes"> {
   readonly led: LeaderQueues;
   readonly forwarded: ForwardedTakes;
   readonly isolation: MemberIsolation;
@@ -219,15 +203,11 @@ export class Queues {
     { holder, owner = "", queue }: Pick<TakeRequest, "holder" | "owner" | "queue">,
     acquired: readonly Taken[],
   ): Promise<void> {
-    await Promise.allSettled(
-      acquired.map(({ partition, spans, topic }) =>
-        this.acknowledge(
-          { owner, queue, topic, partition },
-          returnsOf(spans, holder),
-          INDEPENDENT_ACKS,
-        )
-      ),
-    );
+    await Promise.allSettled(acquired.map(({ partition, spans, topic }) => {
+      const action = "return" as const;
+      const acks = spans.map(({ end, first }) => ({ first, end, holder, action }));
+      return this.acknowledge({ owner, queue, topic, partition }, acks, { isAllOrNothing: false });
+    }));
   }
 
   /** {@link #takeOnce} for a share group member. Returns `null` if it must first acknowledge other messages. */
@@ -324,9 +304,9 @@ export class Queues {
 
   #leadersOf(topic: string, indexes: readonly number[] | null): number[] {
     const { nodes, topics } = this.#parts.metadata.state;
-    const known = topics.get(topic);
-    if (indexes === null) return [...nodes.keys()].filter((node) => known?.leads.of(node));
-    const partitions = indexes.flatMap((index) => known?.partitions[index] ?? []);
+    const info = topics.get(topic);
+    if (indexes === null) return [...nodes.keys()].filter((node) => info?.leads.of(node));
+    const partitions = indexes.flatMap((index) => info?.partitions[index] ?? []);
     return [...new Set(partitions.map((partition) => openSegmentOf(partition).leader))];
   }
 
@@ -348,10 +328,12 @@ export class Queues {
 
   #onRemoteWork({ id, node, version }: EmptyPartition, wake: () => void): () => void {
     const key = `${node} ${id}`;
-    const known = this.#remoteWaits.get(key);
-    const wait = known?.version === version ? known : { version, waiting: new Set<() => void>() };
+    const existing = this.#remoteWaits.get(key);
+    const wait = existing?.version === version
+      ? existing
+      : { version, waiting: new Set<() => void>() };
     wait.waiting.add(wake);
-    if (wait !== known) {
+    if (wait !== existing) {
       const { clock, routes } = this.#parts;
       this.#remoteWaits.set(key, wait);
       QUEUE_RPC.awaitWork.call(routes.peers, node, { id, version, waitMs: RECHECK_MS })
@@ -402,17 +384,12 @@ export class Queues {
     name: QueueName,
     { deadLetterOffset, mayAppend = true }: { deadLetterOffset: number; mayAppend?: boolean },
   ): Promise<RedriveOutcome> {
-    const search = await this.#deadLetterSearchOf(name), { topic } = search;
-    const partition = await partitionOfDeadLetter(this.#parts.routes, {
-      ...search,
-      offset: deadLetterOffset,
-    });
+    const search = { ...await this.#deadLetterSearchOf(name), offset: deadLetterOffset };
+    const partition = await partitionOfDeadLetter(this.#parts.routes, search);
     if (partition === null) return "unknown";
-    return await this.#change({ ...name, partition }, this.#rpc.redriveSingle, [{
-      mayAppend,
-      topic,
-      deadLetterOffset,
-    }]);
+    const target = { ...name, partition };
+    const deadLetter = { topic: search.topic, offset: search.offset };
+    return await this.#change(target, this.#rpc.redriveSingle, [deadLetter, { mayAppend }]);
   }
 
   /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
@@ -490,8 +467,7 @@ export class Queues {
 
   /** Lists the first waiting, delayed and acquired messages of one partition, or of the first few that have any. */
   async unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]> {
-    const [report] = await this.#reportsOf([await this.#mustFind(name)]);
-    const targets = report!.partitions
+    const targets = (await this.#reportOf(name)).partitions
       .filter((each) => each.partition === (partition ?? each.partition))
       .filter(({ delayed, acquired, waiting }) => waiting + delayed + acquired > 0)
       .slice(0, LISTED_PARTITIONS_MAX)
@@ -554,18 +530,14 @@ export class Queues {
     if (isInternal(topic)) throw new UnknownTopicError(topic);
     // ⛔ The settings determine the start offset, and may just have been changed through another node.
     await routes.refresh(`queue ${name} not found in local metadata`);
-    const { topicEpoch, topic: { partitions } } = await routes.mustFindPartition(topic);
+    const { topicEpoch, topic: topicInfo } = await routes.mustFindPartition(topic);
     const createdMs = Math.max(0, Math.floor(dates().earliestMs));
     const promptUntilMs = clock.nowMs() + PROMPT_START_MS;
     const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
     if (this.#find({ queue: name, topic }) === undefined) {
       validateAutoCreate();
-      const onProposed = this.#reserveCapacity({
-        name,
-        owner,
-        topic,
-        partitions: partitions.length,
-      });
+      const partitions = topicInfo.partitions.length;
+      const onProposed = this.#reserveCapacity({ name, owner, topic, partitions });
       await this.#parts.metadata.propose({
         kind: "createQueue",
         name,
@@ -611,8 +583,8 @@ export class Queues {
     { queue, topic }: QueueName,
     { isShareGroup }: { isShareGroup: boolean },
   ): string | null {
-    const { queues, topics } = this.#parts.metadata.state, known = topics.get(topic);
-    return known === undefined ? null : queues.rejectionOf(known, { name: queue, isShareGroup });
+    const { queues, topics } = this.#parts.metadata.state, info = topics.get(topic);
+    return info === undefined ? null : queues.rejectionOf(info, { name: queue, isShareGroup });
   }
 
   /** Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a missing queue. */
@@ -741,10 +713,6 @@ export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
   return new UnknownQueueError(
     `queue ${queue} not found in topic ${topic}: list queues with walrus cli queues`,
   );
-}
-
-function returnsOf(spans: readonly Span[], holder: string): Acknowledgement[] {
-  return spans.map(({ end, first }) => ({ first, end, holder, action: "return" }));
 }
 
 function isAborted({ aborted }: AbortSignal): boolean {

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { errorCodeOf, ForbiddenError, RejectedError, UnavailableError } from "../../common/mod.ts";
+import { fallbackOn, ForbiddenError, RejectedError, UnavailableError } from "../../common/mod.ts";
 import { isCompacted } from "../../metadata/mod.ts";
 import {
   allOf,
@@ -50,11 +50,11 @@ export class Redrive {
   /** @param options `mayAppend` means that the caller is authorized to write to the source topic. */
   constructor(
     partition: PartitionQueues,
-    options: Omit<DeadLetterSource, "index"> & { state: QueueState; mayAppend: boolean },
+    options: { source: DeadLetterSource; state: QueueState; mayAppend: boolean },
   ) {
     this.#partition = partition;
     this.#state = options.state;
-    this.#source = { queue: options.queue, index: partition.index, quotaOwner: options.quotaOwner };
+    this.#source = options.source;
     this.#mayAppend = options.mayAppend;
     this.#deadlineMs = partition.parts.clock.nowMs() + REDRIVE_MS;
   }
@@ -108,8 +108,8 @@ export class Redrive {
     reads: DeadLetterReads,
     result: { redriven: number; deleted: number },
   ): Promise<boolean> {
-    const state = this.#state, all = state.stored.deadLetterRanges, known = all[0]!;
-    const { end, deadLetters, next, stable } = await this.#readPending(reads, known);
+    const state = this.#state, all = state.stored.deadLetterRanges, range = all[0]!;
+    const { end, deadLetters, next, stable } = await this.#readPending(reads, range);
     const { first } = this.#partition.readableRange();
     const copies = await this.#appendCopies(deadLetters, first);
     if (copies === null) return false;
@@ -119,7 +119,7 @@ export class Redrive {
     ) {
       return true;
     }
-    let { count } = known, from = end;
+    let { count } = range, from = end;
     for (const deadLetter of deadLetters) {
       const outcome = this.#restore(deadLetter, { copies, first });
       if (outcome === "later") {
@@ -133,7 +133,7 @@ export class Redrive {
     // read to the end of the dead-letter topic.
     const isAtEnd = from >= next;
     if (isAtEnd) result.deleted += count;
-    this.#replace(known, isAtEnd ? null : { ...known, from, count });
+    this.#replace(range, isAtEnd ? null : { ...range, from, count });
     return isAtEnd || (from === end && from < stable);
   }
 
@@ -147,8 +147,8 @@ export class Redrive {
     if (deadLetter === undefined) return "unknown";
     const { first } = this.#partition.readableRange();
     const copies = await this.#appendCopies([deadLetter], first);
-    const known = this.#deadLettersWith(topic, deadLetterOffset);
-    if (known === undefined) return "unknown"; // a concurrent call has redriven it
+    const range = this.#deadLettersWith(topic, deadLetterOffset);
+    if (range === undefined) return "unknown"; // a concurrent call has redriven it
     const outcome = copies === null || this.#partition.readableRange().first > first
       ? "later"
       : this.#restore(deadLetter, { copies, first });
@@ -158,56 +158,53 @@ export class Redrive {
           `${this.#partition.name}: retry`,
       );
     }
-    const count = Math.max(0, known.count - 1);
+    const count = Math.max(0, range.count - 1);
     // ⛔ O6: record the offset. Otherwise the next redrive would deliver the message again.
-    const redriven = [...known.redriven, deadLetterOffset];
-    this.#replace(known, {
-      ...known,
+    const redriven = [...range.redriven, deadLetterOffset];
+    this.#replace(range, {
+      ...range,
       count,
       redriven,
-      from: known.from + Number(deadLetterOffset === known.from),
+      from: range.from + Number(deadLetterOffset === range.from),
     });
     return outcome === "deleted" ? outcome : "done";
   }
 
   /** Returns the topic's state if this dead letter is pending. @throws {RejectedError} at {@link REDRIVEN_MAX}. */
   #deadLettersWith(topic: string, deadLetterOffset: number): DeadLetterRange | undefined {
-    const known = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
-    if (known === undefined || !isPending(known, deadLetterOffset)) return undefined;
-    if (known.redriven.length < REDRIVEN_MAX || deadLetterOffset === known.from) return known;
+    const range = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
+    if (range === undefined || !isPending(range, deadLetterOffset)) return undefined;
+    if (range.redriven.length < REDRIVEN_MAX || deadLetterOffset === range.from) return range;
     throw new RejectedError(
       `${REDRIVEN_MAX} dead letters of ${this.#partition.name} were redriven out of order, which is ` +
-        `the limit: redrive the oldest one (offset ${known.from}) first, or redrive all`,
+        `the limit: redrive the oldest one (offset ${range.from}) first, or redrive all`,
     );
   }
 
   /** Advances `from` toward the first pending dead letter. Returns whether another read is needed. */
   async #passRedriven(reads: DeadLetterReads, topic: string): Promise<boolean> {
-    const known = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
-    if (known === undefined) return false;
-    const { end, deadLetters, next, stable } = await this.#readPending(reads, known);
-    if (!this.#state.stored.deadLetterRanges.includes(known)) return true;
+    const range = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
+    if (range === undefined) return false;
+    const { end, deadLetters, next, stable } = await this.#readPending(reads, range);
+    if (!this.#state.stored.deadLetterRanges.includes(range)) return true;
     const from = deadLetters[0]?.deadLetterOffset ?? end;
-    this.#replace(known, from >= next ? null : { ...known, from });
+    this.#replace(range, from >= next ? null : { ...range, from });
     return deadLetters.length === 0 && from < stable;
   }
 
-  /** Reads once from `known.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
-  async #readPending(reads: DeadLetterReads, known: DeadLetterRange) {
-    const { topic } = known;
+  /** Reads once from `range.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
+  async #readPending(reads: DeadLetterReads, range: DeadLetterRange) {
+    const { topic } = range;
     const { first, next, stable } = await this.#partition.parts.broker().offsets(topic)
-      .catch((error) => {
-        if (errorCodeOf(error) !== "unknownTopic") throw error;
-        return { first: 0, next: 0, stable: 0 };
-      });
-    const offset = Math.max(known.from, first);
+      .catch(fallbackOn("unknownTopic", { first: 0, next: 0, stable: 0 }));
+    const offset = Math.max(range.from, first);
     if (offset >= stable) return { deadLetters: [], end: offset, next, stable };
     const { end, deadLetters } = await findDeadLetters(reads, this.#source, { topic, offset });
     if (end === offset) {
       throw new UnavailableError(`dead-letter topic ${topic} is temporarily unreadable`);
     }
     const pending = deadLetters.filter(({ deadLetterOffset }) =>
-      isPending(known, deadLetterOffset)
+      isPending(range, deadLetterOffset)
     );
     return { deadLetters: pending, end, next, stable };
   }
@@ -249,12 +246,12 @@ export class Redrive {
   }
 
   /** Replaces the state of a dead-letter topic. `next` is `null` if it has no pending dead letters left. */
-  #replace(known: DeadLetterRange, next: DeadLetterRange | null): void {
+  #replace(range: DeadLetterRange, next: DeadLetterRange | null): void {
     const { stored } = this.#state;
     const kept = next &&
       { ...next, redriven: next.redriven.filter((offset) => offset >= next.from) };
     stored.deadLetterRanges = stored.deadLetterRanges.flatMap((each) =>
-      each === known ? kept ?? [] : each
+      each === range ? kept ?? [] : each
     );
     this.#partition.changed();
   }

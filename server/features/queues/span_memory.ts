@@ -6,42 +6,15 @@
  * @module
  */
 
-import { Shares } from "../../quotas/mod.ts";
+import type { Shares } from "../../quotas/mod.ts";
 
 /** Memory of one span, in bytes. */
-const SPAN_BYTES = 80;
+export const SPAN_BYTES = 80;
 /** Number of spans that each list is guaranteed, regardless of other queues. */
 export const SPANS_MIN = 8;
 
-/** The part of a {@link SpanMemory} that one queue in one partition uses. */
-export interface SpanAllowance {
-  /** Reports the number of spans that the queue holds. Returns how many more it may add. */
-  hold(count: number): number;
-}
-
-/** The default allowance, for a queue state that no leader manages. */
-export const UNLIMITED_SPANS: SpanAllowance = { hold: () => Infinity };
-
-/** Accounts for one kind of span on a node, with a fair share per queue owner. `PendingMessageMemory` owns it. */
-export class SpanMemory {
-  readonly #shares: Shares;
-
-  constructor(bytesMax: number) {
-    this.#shares = new Shares(Math.floor(bytesMax / SPAN_BYTES));
-  }
-
-  get usedBytes(): number {
-    return this.#shares.total * SPAN_BYTES;
-  }
-
-  /** Returns an allowance. Close it when the queue is closed. */
-  open(owner: string): OpenAllowance {
-    return new OpenAllowance(this.#shares, owner);
-  }
-}
-
-/** An allowance that is charged to the fair share of a queue's owner. */
-export class OpenAllowance implements SpanAllowance {
+/** The spans that one queue holds in one partition. They are charged to its owner's fair share, which counts spans. */
+export class SpanAllowance {
   #shares: Shares | null;
   readonly #owner: string;
   #count = 0;
@@ -51,6 +24,7 @@ export class OpenAllowance implements SpanAllowance {
     this.#owner = owner;
   }
 
+  /** Reports the number of spans that the queue holds. Returns how many more it may add. */
   hold(count: number): number {
     if (this.#shares === null) return 0;
     if (count !== this.#count) this.#shares.add(this.#owner, count - this.#count);

@@ -6,29 +6,31 @@ import { GapScanner, ScanLimiter } from "./gap_scanner.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { QueueState } from "./queue_state.ts";
-import { SpanMemory, SPANS_MIN } from "./span_memory.ts";
+import { SpanAllowance, SPANS_MIN } from "./span_memory.ts";
+import { Shares } from "../../quotas/mod.ts";
 
-const BYTES_MAX = 80_000;
+const SPANS_MAX = 1000;
 const QUEUES = 10;
 
 Deno.test("EndedLeases of many queues stay within their owner's share, and keep the newest entries", () => {
-  const memory = new SpanMemory(BYTES_MAX);
+  const memory = new Shares(SPANS_MAX);
   const fill = (owner: string) => {
-    const ended = new EndedLeases(0), allowance = ended.allowance = memory.open(owner);
+    const ended = new EndedLeases(0),
+      allowance = ended.allowance = new SpanAllowance(memory, owner);
     for (let first = 0; first < 1000; first += 2) {
       ended.add({ first, end: first + 1 }, { holder: "h", ending: "release" });
     }
     const history = ended.historyOf({ first: 0, end: 1000 }, "h");
-    const known = Array.from({ length: 1000 }, (_, offset) => history.endingOf(offset));
-    assert.equal(known[998], "release");
-    return { allowance, count: known.filter(Boolean).length };
+    const endings = Array.from({ length: 1000 }, (_, offset) => history.endingOf(offset));
+    assert.equal(endings[998], "release");
+    return { allowance, count: endings.filter(Boolean).length };
   };
   const greedy = Array.from({ length: QUEUES }, () => fill("greedy"));
   assert.deepEqual([greedy[0]!.count, greedy.at(-1)!.count], [500, SPANS_MIN]);
   const modest = fill("modest");
-  assert.ok(modest.count > 100 && memory.usedBytes <= BYTES_MAX);
+  assert.ok(modest.count > 100 && memory.total <= SPANS_MAX);
   for (const { allowance } of [...greedy, modest]) allowance.close();
-  assert.equal(memory.usedBytes, 0);
+  assert.equal(memory.total, 0);
 });
 
 /** A partition in which every second offset has a message. */
@@ -54,18 +56,18 @@ function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
 }
 
 Deno.test("GapScanners of many queues stay within their owner's share, and never undercount", async () => {
-  const clock = new SimClock(), memory = new SpanMemory(BYTES_MAX), end = 1000;
+  const clock = new SimClock(), memory = new Shares(SPANS_MAX), end = 1000;
   const counts: number[] = [];
   for (let queue = 0; queue < QUEUES; queue++) {
     const scanner = new GapScanner(partitionWithGaps(clock, end), {
       name: "q",
       state: QueueState.at(0),
       settings: () => ({ isUncommitted: false }) as QueueSettings,
-      allowance: memory.open("greedy"),
+      allowance: new SpanAllowance(memory, "greedy"),
     });
     assert.ok(await clock.settle(scanner.scan({ isForReport: true })));
     counts.push(scanner.messagesIn({ first: 0, end }));
   }
   assert.deepEqual([counts[0], counts.at(-1)], [end / 2, end - SPANS_MIN]);
-  assert.ok(memory.usedBytes <= BYTES_MAX);
+  assert.ok(memory.total <= SPANS_MAX);
 });

@@ -23,7 +23,7 @@ export type TransactionsFeature = Feature<{
 /** Creates the transaction coordinator. It shares the offsets topic with the group coordinator. */
 export function transactionsFeature(
   context: NodeContext,
-  { calls: { committedOffsets, groups }, register }: GroupsFeature,
+  { calls: { committedOffsets, groups }, ensureOffsetsTopic }: GroupsFeature,
 ): TransactionsFeature {
   const { broker, bugs, clock, clusterId, memory, random, routes, settings } = context;
   const partitions = new TransactionRouter(routes);
@@ -38,7 +38,7 @@ export function transactionsFeature(
     producerIds: new TransactionalProducerIds(clusterId, random),
     timeoutMsMax,
   });
-  const calls = new TransactionCalls({ coordinator, partitions, register, routes });
+  const calls = new TransactionCalls({ coordinator, partitions, ensureOffsetsTopic, routes });
   const oneShot = new OneShotTransactions({
     ...context,
     calls,

@@ -81,20 +81,20 @@ export class IdTable {
   }
 
   remove(name: string): void {
-    const known = this.#ids.get(name);
-    if (known === undefined) return;
-    const { share } = known.id;
+    const entry = this.#ids.get(name);
+    if (entry === undefined) return;
+    const { share } = entry.id;
     this.#ids.delete(name);
-    this.shares.add(share, -known.bytes);
-    this.#unfinished.delete(known.id);
+    this.shares.add(share, -entry.bytes);
+    this.#unfinished.delete(entry.id);
     const classes = this.#idle.get(share);
-    classes?.[known.id.saved.uses]?.delete(known.id);
+    classes?.[entry.id.saved.uses]?.delete(entry.id);
     if (classes?.every(({ size }) => size === 0)) this.#idle.delete(share);
   }
 
   /** Returns the additional memory that {@link put} would charge to the id's owner, in bytes. */
   growthBy(id: TransactionalId): number {
-    const known = this.#ids.get(id.name);
-    return id.sizeBytes - (known?.id.share === id.share ? known.bytes : 0);
+    const entry = this.#ids.get(id.name);
+    return id.sizeBytes - (entry?.id.share === id.share ? entry.bytes : 0);
   }
 }

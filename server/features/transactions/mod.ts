@@ -11,5 +11,4 @@
 
 export * from "./transaction_calls.ts";
 export * from "./transaction_coordinator.ts";
-export * from "./one_shot_transactions.ts";
 export * from "./transactional_id.ts";

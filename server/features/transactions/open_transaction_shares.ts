@@ -41,23 +41,19 @@ export class OpenTransactionShares {
         continue;
       }
       throw new UnavailableError(
-        `user ${owner} has ${
-          shares.usedBy(owner)
-        } open transactions in ${partition}, which is its ` +
-          `fair share of the limit of ${this.#max}: retry after some have completed`,
+        `user ${owner} has ${shares.usedBy(owner)} open transactions in ${partition}, ` +
+          `which is its fair share of the limit of ${this.#max}: retry after some have completed`,
       );
     }
   }
 
   /** Counts the id's transaction in these partitions. It is idempotent. */
   add({ name, saved }: TransactionalId, added: Iterable<PartitionWithEpoch>): void {
-    const counted = this.#counted.get(name) ?? { owner: saved.owner, partitions: new Set() };
-    this.#counted.set(name, counted);
+    const counted = this.#counted.getOrInsert(name, { owner: saved.owner, partitions: new Set() });
     for (const { partition } of added) {
       if (counted.partitions.has(partition)) continue;
       counted.partitions.add(partition);
-      const shares = this.#byPartition.get(partition) ?? new Shares(this.#max);
-      this.#byPartition.set(partition, shares);
+      const shares = this.#byPartition.getOrInsertComputed(partition, () => new Shares(this.#max));
       shares.add(counted.owner, 1);
     }
   }

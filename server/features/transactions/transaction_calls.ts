@@ -9,15 +9,14 @@
  */
 
 import {
+  fallbackOn,
   InvalidTransactionStateError,
   type JoinTransaction,
   type ProducerDescription,
   ProducerFencedError,
   type TransactionNumber,
   type TransactionPartitions,
-  UnknownTopicError,
 } from "../../common/mod.ts";
-import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "../groups/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
@@ -75,10 +74,13 @@ export interface TransactionCallsParts {
   readonly partitions: TransactionPartitions;
   readonly routes: Routes;
   /** Creates the offsets topic if it doesn't exist. */
-  readonly register: () => Promise<void>;
+  readonly ensureOffsetsTopic: () => Promise<void>;
 }
 
-/** The client side of the transaction RPCs. See the methods with the same names in {@link TransactionCoordinator}. */
+/**
+ * The client side of the transaction RPCs. See the methods with the same names in {@link TransactionCoordinator}. If the
+ * offsets topic is unknown, no transaction ever ran, so queries return an empty result.
+ */
 export class TransactionCalls {
   readonly #parts: TransactionCallsParts;
   readonly #rpc: ReturnType<typeof serveTransactions>;
@@ -95,22 +97,17 @@ export class TransactionCalls {
     return callCoordinator(this.#parts.routes, endpoint, args);
   }
 
-  async #ensureOffsetsTopic(): Promise<void> {
-    const { register, routes } = this.#parts;
-    if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
-  }
-
   async init(
     transactionalId: string,
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }> {
-    await this.#ensureOffsetsTopic();
+    await this.#parts.ensureOffsetsTopic();
     return await this.#call(this.#rpc.init, transactionalId, start);
   }
 
   /** Adds a partition to a transaction, or verifies that it was added. Partition leaders call it. */
   readonly join: JoinTransaction = async (join) => {
-    await this.#ensureOffsetsTopic();
+    await this.#parts.ensureOffsetsTopic();
     return await this.#call(this.#rpc.join, join);
   };
 
@@ -131,27 +128,27 @@ export class TransactionCalls {
 
   /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
   abort(transactionalId: string): Promise<boolean> {
-    return this.#call(this.#rpc.abort, transactionalId).catch(ifNoOffsetsTopic(false));
+    return this.#call(this.#rpc.abort, transactionalId).catch(fallbackOn("unknownTopic", false));
   }
 
   /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null> {
-    return this.#call(this.#rpc.describe, transactionalId).catch(ifNoOffsetsTopic(null));
+    return this.#call(this.#rpc.describe, transactionalId).catch(fallbackOn("unknownTopic", null));
   }
 
   /** Returns the id whose open or completing transaction has this number, or `null`. */
   idOf(transaction: TransactionNumber): Promise<string | null> {
-    return this.#call(this.#rpc.idOf, transaction).catch(ifNoOffsetsTopic(null));
+    return this.#call(this.#rpc.idOf, transaction).catch(fallbackOn("unknownTopic", null));
   }
 
   /** Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and groups. */
   list(): Promise<readonly TransactionReport[]> {
-    return this.#call(this.#rpc.unfinished).catch(ifNoOffsetsTopic([]));
+    return this.#call(this.#rpc.unfinished).catch(fallbackOn("unknownTopic", []));
   }
 
   /** Returns the partitions in which the group has pending transactional offsets. ⛔ Call it before reading offsets. */
   pendingOf(groupId: string): Promise<readonly string[]> {
-    return this.#call(this.#rpc.pendingOf, groupId).catch(ifNoOffsetsTopic([]));
+    return this.#call(this.#rpc.pendingOf, groupId).catch(fallbackOn("unknownTopic", []));
   }
 
   /** Describes the producers of a partition. */
@@ -188,12 +185,4 @@ export class TransactionCalls {
     const end = { partition, topicEpoch, producerId, producerEpoch, transaction };
     await partitions.end({ ...end, isCommit: false });
   }
-}
-
-/** Returns an error handler that yields `none` if the offsets topic doesn't exist, meaning no transaction ever ran. */
-function ifNoOffsetsTopic<T>(none: T): (error: unknown) => T {
-  return (error) => {
-    if (error instanceof UnknownTopicError) return none;
-    throw error;
-  };
 }

@@ -19,9 +19,12 @@ const TRANSACTION = 2n ** 60n + 1n;
 const PRODUCER = { producerId: 7n, epoch: 3 };
 
 /** Returns node 1, whose partition has an open transaction. Node 2 coordinates the given transactions. */
-function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: TransactionEnd[] } {
+function callsWith(
+  tracked: readonly bigint[],
+): { calls: TransactionCalls; ends: TransactionEnd[] } {
   const ends: TransactionEnd[] = [];
-  const idOf = (transaction: bigint) => Promise.resolve(known.includes(transaction) ? "id" : null);
+  const idOf = (transaction: bigint) =>
+    Promise.resolve(tracked.includes(transaction) ? "id" : null);
   const coordinator = { idOf } as TransactionCallsParts["coordinator"];
   const parts = {
     coordinator,

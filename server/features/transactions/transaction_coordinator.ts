@@ -15,8 +15,8 @@ import { type Clock, type Logger, LogLimiter, type Timer } from "../../../world/
 import {
   type BackgroundJob,
   type BackgroundJobs,
+  fallbackOn,
   InvalidTimeoutError,
-  NotLeaderError,
   OffsetPendingError,
   type PartitionWithEpoch,
   PositionMovedError,
@@ -47,9 +47,8 @@ import {
 } from "../groups/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../quotas/mod.ts";
-import { earliestWallMs } from "../../replication/mod.ts";
+import { earliestWallMs, OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../../metrics/mod.ts";
-import { OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
 import { type IdLimits, IdTable } from "./id_table.ts";
 import {
   type CurrentTime,
@@ -397,14 +396,14 @@ export class TransactionCoordinator {
     ));
     // ⛔ Before KIP-890, an EndTxn for a transaction that began on a newer coordinator looks like a duplicate here.
     if (!isChanged) await this.#log.confirm();
-    if (decision.isAwaited) await this.#ended(transactionalId, ENDING_WAIT_MS);
+    if (decision.isAwaited) await this.#awaitCompletion(transactionalId, ENDING_WAIT_MS);
     return { transactionalId, ...next };
   }
 
   /** See {@link TransactionalId.abort}. */
   async abort(transactionalId: string): Promise<boolean> {
     const isAborted = await this.#change(transactionalId, (id, now) => id.abort(now));
-    await this.#ended(transactionalId, ENDING_WAIT_MS);
+    await this.#awaitCompletion(transactionalId, ENDING_WAIT_MS);
     return isAborted;
   }
 
@@ -457,15 +456,11 @@ export class TransactionCoordinator {
 
   /** Lists all ids, without partitions and groups. Returns an empty list if this node is not the coordinator. */
   async list(): Promise<TransactionReport[]> {
-    try {
-      const ids = await this.#log.serve(() => [...this.#term.ids.all()]);
-      const reports: TransactionReport[] = [];
-      await this.#parts.clock.turns.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
-      return reports;
-    } catch (error) {
-      if (error instanceof NotLeaderError) return [];
-      throw error;
-    }
+    const ids = await this.#log.serve(() => [...this.#term.ids.all()])
+      .catch(fallbackOn("notLeader", []));
+    const reports: TransactionReport[] = [];
+    await this.#parts.clock.turns.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
+    return reports;
   }
 
   /** ⛔ Confirms ownership after the read. A "not found" is only valid if no other node has become coordinator. */
@@ -486,13 +481,13 @@ export class TransactionCoordinator {
       } catch (error) {
         if (!(error instanceof TransactionEndingError)) throw error;
         deadlineMs ??= clock.nowMs() + ENDING_WAIT_MS;
-        if (!await this.#ended(name, deadlineMs - clock.nowMs())) throw error;
+        if (!await this.#awaitCompletion(name, deadlineMs - clock.nowMs())) throw error;
       }
     }
   }
 
   /** Waits for the id's completing transaction, if any. Returns false on timeout. */
-  async #ended(name: string, limitMs: number): Promise<boolean> {
+  async #awaitCompletion(name: string, limitMs: number): Promise<boolean> {
     const ending = this.#term.endings.get(name);
     if (limitMs <= 0) return false;
     return ending === undefined || await withLimit(this.#parts.clock, limitMs, ending.promise);
@@ -502,9 +497,7 @@ export class TransactionCoordinator {
   #enqueue<T>(name: string, change: Change<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const request = { change, resolve: resolve as QueuedRequest["resolve"], reject };
-      const others = this.#requests.get(name);
-      if (others === undefined) this.#requests.set(name, [request]);
-      else others.push(request);
+      this.#requests.getOrInsert(name, []).push(request);
       this.#schedule();
     });
   }
@@ -596,7 +589,7 @@ export class TransactionCoordinator {
         term.onDiscarded(id.name);
         for (const { reject } of requests) reject(failure.error);
       } else {
-        if (term === this.#term) this.#put(id);
+        if (term === this.#term) this.#install(id);
         for (const respond of responses) respond();
       }
     }
@@ -639,15 +632,14 @@ export class TransactionCoordinator {
   #shareFullError({ saved: { owner }, share }: TransactionalId): ShareFullError {
     const { shares } = this.#term.ids;
     return new ShareFullError(
-      `user ${owner} has reached its memory limit for transactions (${
-        shares.usedBy(share)
-      } bytes ` +
-        `used; all users: ${shares.total} of ${shares.max}): commit or abort open transactions`,
+      `user ${owner} has reached its memory limit for transactions ` +
+        `(${shares.usedBy(share)} bytes used; all users: ${shares.total} of ${shares.max}): ` +
+        `commit or abort open transactions`,
     );
   }
 
   /** Installs an id whose record is committed. `openMs` is the age of a transaction that was loaded from the log. */
-  #put(id: TransactionalId, openMs = 0): void {
+  #install(id: TransactionalId, openMs = 0): void {
     const term = this.#term;
     const { name, saved: { state, timeoutMs, transaction } } = id;
     const isSameTransaction = term.ids.get(name)?.saved.transaction === transaction;
@@ -660,13 +652,13 @@ export class TransactionCoordinator {
     }
     if (id.isEnding) {
       term.endings.set(name, Promise.withResolvers());
-      for (const end of id.ends()) this.#send(term, id, end);
+      for (const end of id.ends()) this.#sendMarker(term, id, end);
     }
-    if (!id.isIdle) this.#arm();
+    if (!id.isIdle) this.#scheduleTick();
   }
 
   /** Sends the transaction marker to one partition, and retries until it is committed. */
-  #send(term: Term, id: TransactionalId, end: TransactionEnd): void {
+  #sendMarker(term: Term, id: TransactionalId, end: TransactionEnd): void {
     const subject = `${end.partition}, transactional id ${id.name}`;
     this.#markerJob.track(this.#parts.partitions.end(end), subject).then(() => {
       id.onEnded(end.partition);
@@ -675,10 +667,10 @@ export class TransactionCoordinator {
       term.unsaved.add(id.name);
       term.endings.get(id.name)!.resolve();
       term.endings.delete(id.name);
-    }, () => term.retries.push(() => this.#send(term, id, end)));
+    }, () => term.retries.push(() => this.#sendMarker(term, id, end)));
   }
 
-  #arm(): void {
+  #scheduleTick(): void {
     if (this.#isStopped) return;
     this.#timer ??= this.#parts.clock.after(TICK_MS, () => {
       this.#timer = null;
@@ -699,7 +691,7 @@ export class TransactionCoordinator {
     for (const name of term.unsaved) {
       this.#enqueue(name, (id) => id.isIdle && id.save()).catch(() => {});
     }
-    if (term.ids.unfinished.size > 0 || term.unsaved.size > 0) this.#arm();
+    if (term.ids.unfinished.size > 0 || term.unsaved.size > 0) this.#scheduleTick();
   }
 
   /** Aborts a timed-out transaction. If that fails, the next tick retries. */
@@ -722,7 +714,7 @@ export class TransactionCoordinator {
   check(): void {
     this.#log.check();
     if (this.#isStopped || !this.#log.isLocal) return;
-    this.#log.serve(() => {}).catch(() => this.#arm());
+    this.#log.serve(() => {}).catch(() => this.#scheduleTick());
   }
 
   /** Deletes ids that have been idle for {@link IDLE_EXPIRY_MS}. Called periodically. */
@@ -749,22 +741,17 @@ export class TransactionCoordinator {
 
   /** Loads the ids from the offset table, which the group coordinator has already refreshed. */
   async #load(): Promise<void> {
+    const { clock, committedOffsets: { table } } = this.#parts;
     const ids: TransactionalId[] = [];
-    await this.#parts.clock.turns.forEach(
-      [...this.#parts.committedOffsets.table.transactionalIds],
-      ([name, stored]) => {
-        ids.push(TransactionalId.decode(name, stored));
-      },
-    );
-    await this.#parts.clock.turns.forEach(
-      ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs),
-      (id) => {
-        if (id.isIdle) return this.#put(id);
-        this.#term.ids.openShares.add(id, id.saved.partitions.values());
-        // ⛔ Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
-        this.#put(id, Math.max(0, earliestWallMs(this.#parts.clock) - id.saved.startedMs));
-      },
-    );
+    await clock.turns.forEach([...table.transactionalIds], ([name, stored]) => {
+      ids.push(TransactionalId.decode(name, stored));
+    });
+    await clock.turns.forEach(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
+      if (id.isIdle) return this.#install(id);
+      this.#term.ids.openShares.add(id, id.saved.partitions.values());
+      // ⛔ Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
+      this.#install(id, Math.max(0, earliestWallMs(clock) - id.saved.startedMs));
+    });
   }
 
   #release(): void {
@@ -772,7 +759,7 @@ export class TransactionCoordinator {
     this.#timeoutJob.reset();
     for (const { resolve } of this.#term.endings.values()) resolve();
     // This node may still be the owner, in which case no other node completes these transactions.
-    if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#arm();
+    if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#scheduleTick();
     this.#term = new Term(this.#parts);
   }
 }
@@ -783,8 +770,7 @@ function reportOf({ name, saved }: TransactionalId, partsMax = Infinity): Transa
   const groups = new Set(offsets.values().map(({ groupId }) => groupId));
   return {
     transactionalId: name,
-    producerId: producer.producerId,
-    epoch: producer.epoch,
+    ...producer,
     state,
     owner,
     timeoutMs,

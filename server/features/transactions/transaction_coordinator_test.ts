@@ -100,9 +100,10 @@ class World {
       ...parts,
       random: new SeededRandom("1"),
       initialDelayMs: () => 0,
-      isLive: () => true,
-      assumedCoordinator: () => null,
-      register: () => Promise.resolve(),
+      isUsable: () => true,
+      isolation: { assumedCoordinator: null },
+      takeovers: { awaitSuccessor: () => Promise.resolve() },
+      ensureOffsetsTopic: () => Promise.resolve(),
       forwardCommits: () => Promise.resolve(),
       metadata: { state, topicsVersion: 1 },
     });

@@ -108,7 +108,7 @@ export interface ProducerStart {
   /** The user whose memory quota the id is charged to. Default: none. */
   readonly owner?: string;
   /** The producer's current id and epoch (KIP-360). Default: a new producer, which fences all others. */
-  readonly known?: ProducerEpoch | null;
+  readonly current?: ProducerEpoch | null;
   /** If set and the last transaction committed with a result, the call returns that result and changes nothing. */
   readonly isIdempotent?: boolean;
 }
@@ -360,31 +360,31 @@ export class TransactionalId {
    * @throws {ProducerFencedError}
    */
   start(
-    { isIdempotent = false, known = null, owner = "", timeoutMs }: ProducerStart,
+    { isIdempotent = false, current = null, owner = "", timeoutMs }: ProducerStart,
     now: CurrentTime,
   ): ProducerEpoch & { result: string | null } {
     const saved = this.#saved;
     if (isIdempotent && saved.result !== null) return { ...saved.producer, result: saved.result };
-    const isRetry = isSame(known, saved.previous);
-    if (known !== null && !this.#isUnknown && !isRetry && !isSame(known, saved.producer)) {
-      throw this.#fenced(known);
+    const isRetry = isSame(current, saved.previous);
+    if (current !== null && !this.#isUnknown && !isRetry && !isSame(current, saved.producer)) {
+      throw this.#fenced(current);
     }
     // ⛔ M9: a producer with an expired id may recover (KIP-360). A producer from before a restore may not, because it
     // may have consumed input beyond the restored offsets.
-    if (known !== null && this.#isUnknown && !now.isOwnProducerId(known.producerId)) {
+    if (current !== null && this.#isUnknown && !now.isOwnProducerId(current.producerId)) {
       throw new ProducerFencedError(
-        `producer id ${known.producerId} of ${this.name} was not issued by this ` +
+        `producer id ${current.producerId} of ${this.name} was not issued by this ` +
           "cluster since its last restore: restart the application",
       );
     }
     if (saved.state === "open") {
       this.#decide(false, this.#bumpEpoch(now), now);
-      saved.previous = known;
+      saved.previous = current;
     }
     this.#requireCompleted();
     if (this.#isUnknown) saved.producer = { producerId: now.newProducerId(), epoch: 0 };
     else if (!isRetry) this.#bumpEpoch(now);
-    saved.previous = known;
+    saved.previous = current;
     saved.owner = owner;
     saved.timeoutMs = timeoutMs;
     saved.state = "empty";
@@ -602,8 +602,8 @@ export class TransactionalId {
   }
 
   #put<T extends Part>(parts: Map<string, T>, key: string, part: T): void {
-    const known = parts.get(key);
-    this.#partsBytes += bytesOf([part]) - bytesOf(known === undefined ? [] : [known]);
+    const replaced = parts.get(key);
+    this.#partsBytes += bytesOf([part]) - bytesOf(replaced === undefined ? [] : [replaced]);
     parts.set(key, part);
   }
 

@@ -38,8 +38,8 @@ class Started {
     };
   }
 
-  start(known: ProducerEpoch | null = null): ProducerEpoch {
-    const { epoch, producerId } = this.id.start({ timeoutMs: 1000, known }, this.now);
+  start(current: ProducerEpoch | null = null): ProducerEpoch {
+    const { epoch, producerId } = this.id.start({ timeoutMs: 1000, current }, this.now);
     return { producerId, epoch };
   }
 

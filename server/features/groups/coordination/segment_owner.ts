@@ -152,8 +152,8 @@ export class SegmentOwner {
 
   /** The leader of the open segment, or `null` if the topic is not in local metadata. */
   get #leader(): number | null {
-    const known = this.#parts.routes.partitionNow(this.#parts.topic);
-    return known === undefined ? null : openSegmentOf(known).leader;
+    const partition = this.#parts.routes.partitionNow(this.#parts.topic);
+    return partition === undefined ? null : openSegmentOf(partition).leader;
   }
 
   #mustWait(deadlineMs: number): Promise<unknown> | null {

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { errorCodeOf, type NodeConfig, valueOf } from "../../../common/mod.ts";
+import { fallbackOn, type NodeConfig, valueOf } from "../../../common/mod.ts";
 import { MessageReader } from "../../../records/mod.ts";
 import {
   logStartOffsetOf,
@@ -50,14 +50,9 @@ export interface CommittedGroupOffset {
   readonly commitMetadata: CommitMetadata | null;
 }
 
-/** Dependencies of {@link CommittedOffsets}. */
-export interface CommittedOffsetsParts {
-  routes: Routes;
-}
-
 /** Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and reports read it. */
 export class CommittedOffsets {
-  readonly #parts: CommittedOffsetsParts;
+  readonly #routes: Routes;
   /** The state as of the last {@link refresh}. */
   readonly table: OffsetTable;
   /** The refresh in progress. `#nextRefresh` is the one queued behind it. */
@@ -66,9 +61,9 @@ export class CommittedOffsets {
   /** Local time at which the table was last empty or fully caught up. */
   #completeMs = 0;
 
-  constructor(parts: CommittedOffsetsParts) {
-    this.#parts = parts;
-    const { memory } = parts.routes;
+  constructor(routes: Routes) {
+    this.#routes = routes;
+    const { memory } = routes;
     this.table = new OffsetTable(memory.bytesOf("groups"));
     memory.observe("groups", () => this.table.shares.total);
   }
@@ -96,8 +91,8 @@ export class CommittedOffsets {
     await this.refresh();
     const found = new Map<string, CommittedGroupOffset>();
     for (const name of partitions ?? this.table.partitions.map(({ name }) => name)) {
-      const known = this.#parts.routes.partitionNow(name);
-      const stored = known && this.table.offsetOf(known, groupId);
+      const partition = this.#routes.partitionNow(name);
+      const stored = partition && this.table.offsetOf(partition, groupId);
       if (stored !== undefined) found.set(name, stored);
     }
     return found;
@@ -113,8 +108,7 @@ export class CommittedOffsets {
   }
 
   async #catchUp(): Promise<void> {
-    const { routes } = this.#parts;
-    const startMs = routes.nowMs();
+    const startMs = this.#routes.nowMs();
     if (this.table.end === 0) this.#completeMs = startMs;
     let end = await this.#findEnd();
     while (this.table.end < end) {
@@ -130,22 +124,18 @@ export class CommittedOffsets {
   }
 
   get #topic(): PartitionInfo | undefined {
-    return this.#parts.routes.partitionNow(INTERNAL_OFFSETS_TOPIC);
+    return this.#routes.partitionNow(INTERNAL_OFFSETS_TOPIC);
   }
 
   #restart(): void {
     this.table.restart();
-    this.#completeMs = this.#parts.routes.nowMs();
+    this.#completeMs = this.#routes.nowMs();
   }
 
   /** Returns the high watermark. Clears the table if it may contain lost records, whose offsets have been reused. */
   async #findEnd(): Promise<number> {
-    const end = await findHighWatermark(this.#parts.routes, INTERNAL_OFFSETS_TOPIC).catch(
-      (error) => {
-        if (errorCodeOf(error) === "unknownTopic") return 0; // no offset was committed yet
-        throw error;
-      },
-    );
+    const end = await findHighWatermark(this.#routes, INTERNAL_OFFSETS_TOPIC)
+      .catch(fallbackOn("unknownTopic", 0)); // no offset was committed yet
     const segments = this.#topic?.segments ?? [];
     // ⛔ Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
     // earlier segments, and a merged segment has the lowest of their numbers.
@@ -157,20 +147,17 @@ export class CommittedOffsets {
 
   /** Reads and applies one chunk of the topic. Returns whether it may have come from a compacted segment. */
   async #readChunk(end: number): Promise<boolean> {
-    const { routes } = this.#parts;
     const { table } = this;
     const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES };
-    const entries = await fetchPartition(routes, INTERNAL_OFFSETS_TOPIC, spec).catch((error) => {
-      if (errorCodeOf(error) === "offsetOutOfRange") return null; // records were lost
-      throw error;
-    });
+    const entries = await fetchPartition(this.#routes, INTERNAL_OFFSETS_TOPIC, spec)
+      .catch(fallbackOn("offsetOutOfRange", null)); // records were lost
     if (entries === null) return false;
     const topic = this.#topic!;
     const isCompacted = segmentAt(topic, spec.offset).generation > 0;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
     // ⛔ K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.
-    if (isCompacted && routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
+    if (isCompacted && this.#routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
     else {
       // The coordinator's own appends may have advanced the table during the fetch.
       const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {

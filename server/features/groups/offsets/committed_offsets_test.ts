@@ -43,7 +43,7 @@ Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records bel
       return Promise.resolve(replies.shift());
     },
   });
-  const committedOffsets = new CommittedOffsets({ routes });
+  const committedOffsets = new CommittedOffsets(routes);
   await committedOffsets.refresh();
   assert.deepEqual(committedOffsets.of(state.partitions.get("t")!), new Map());
 });

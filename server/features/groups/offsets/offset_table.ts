@@ -49,10 +49,8 @@ export interface GroupOffsets {
 export interface StoredId {
   readonly state: Uint8Array;
   /** The changes to the open transaction since `state`, in log order. */
-  readonly changes: readonly Uint8Array[];
+  readonly changes: Uint8Array[];
 }
-
-const NO_CHANGES: readonly Uint8Array[] = [];
 
 /** Holds the state that results from all records before `end`. Refreshes and the offset writer apply records to it. */
 export class OffsetTable {
@@ -88,20 +86,11 @@ export class OffsetTable {
   apply(entry: OffsetRecord, offset: number): void {
     this.end = offset + 1;
     if (entry.kind === "offset") this.#applyCommit(entry, offset);
-    else if (entry.kind === "change") this.#change(entry.name, entry.change);
-    else if (entry.state === null) this.#transactionalIds.delete(entry.name);
-    else {this.#transactionalIds.set(entry.name, {
-        state: entry.state.slice(),
-        changes: NO_CHANGES,
-      });}
-  }
-
-  /** Applies a transaction change. Ignores it if the id has no state: compaction has kept only a later state record. */
-  #change(name: string, change: Uint8Array | null): void {
-    const known = this.#transactionalIds.get(name);
-    if (known === undefined || change === null) return;
-    if (known.changes !== NO_CHANGES) (known.changes as Uint8Array[]).push(change.slice());
-    else this.#transactionalIds.set(name, { state: known.state, changes: [change.slice()] });
+    else if (entry.kind === "change") {
+      // The id has no state if compaction has kept only a later state record, which supersedes the change.
+      if (entry.change) this.#transactionalIds.get(entry.name)?.changes.push(entry.change.slice());
+    } else if (entry.state === null) this.#transactionalIds.delete(entry.name);
+    else this.#transactionalIds.set(entry.name, { state: entry.state.slice(), changes: [] });
   }
 
   #applyCommit(commit: OffsetCommit & { owner: string }, at: number): void {
@@ -114,7 +103,7 @@ export class OffsetTable {
     else byGroup.set(groupId, { offset, commitMetadata, storedAt });
     if (byGroup.size === 0) this.#partitions.delete(id);
 
-    const named = this.#names.get(groupId) ?? { owner, bytes: 0, usedAt: 0 };
+    const named = this.#names.getOrInsert(groupId, { owner, bytes: 0, usedAt: 0 });
     if (owner !== "" && owner !== named.owner) {
       this.shares.add(named.owner, -named.bytes);
       this.shares.add(owner, named.bytes);
@@ -124,7 +113,6 @@ export class OffsetTable {
     if (offset !== null) named.usedAt = ++this.#uses;
     this.shares.add(named.owner, growth);
     if (named.bytes === 0) this.#names.delete(groupId);
-    else this.#names.set(groupId, named);
   }
 
   /** Marks the group as recently used after a redundant commit. This affects only the coordinator's table. */
@@ -146,8 +134,8 @@ export class OffsetTable {
   /** Returns the additional memory that these commits would use, in bytes. */
   growthBy(commits: readonly OffsetCommit[]): number {
     return commits.reduce((growth, commit) => {
-      const known = this.offsetOf(commit.partition, commit.groupId);
-      return growth + bytesOf(commit.groupId, commit) - bytesOf(commit.groupId, known);
+      const stored = this.offsetOf(commit.partition, commit.groupId);
+      return growth + bytesOf(commit.groupId, commit) - bytesOf(commit.groupId, stored);
     }, 0);
   }
 
@@ -197,12 +185,8 @@ function idOf({ topicEpoch, name }: PartitionIdentity): string {
 /** Returns the memory that a committed offset uses, in bytes. */
 export function bytesOf(
   groupId: string,
-  { commitMetadata, offset }: Pick<OffsetCommit, "commitMetadata" | "offset"> = {
-    commitMetadata: null,
-    offset: null,
-  },
+  value: Pick<OffsetCommit, "commitMetadata" | "offset"> | undefined,
 ): number {
-  return offset === null
-    ? 0
-    : OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
+  if (value === undefined || value.offset === null) return 0;
+  return OFFSET_BYTES + groupId.length + (value.commitMetadata?.metadata.length ?? 0);
 }

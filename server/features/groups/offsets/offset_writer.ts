@@ -162,23 +162,23 @@ export class OffsetWriter {
     { append, owner }: { append: OffsetAppend; owner: string },
   ): boolean {
     const { groupId, commitMetadata, offset, partition } = commit, table = this.#table;
-    const known = table.offsetOf(partition, groupId);
+    const current = table.offsetOf(partition, groupId);
     // A commit without metadata has no timestamp, so it is always written.
-    if (known?.offset !== offset || known.commitMetadata === null || commitMetadata === null) {
+    if (current?.offset !== offset || current.commitMetadata === null || commitMetadata === null) {
       return false;
     }
     if (
-      known.commitMetadata.metadata !== commitMetadata.metadata ||
-      known.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch
+      current.commitMetadata.metadata !== commitMetadata.metadata ||
+      current.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch
     ) {
       return false;
     }
-    const ageMs = commitMetadata.committedMs - known.commitMetadata.committedMs;
+    const ageMs = commitMetadata.committedMs - current.commitMetadata.committedMs;
     if (ageMs < 0 || ageMs >= COMMIT_RENEWAL_MS) return false;
     if (owner !== "" && owner !== table.names.get(groupId)?.owner) return false;
     // ⛔ The commit must supersede a pending transactional offset, which requires a later position in the log.
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
-    if (known.storedAt <= pendingAt) return false;
+    if (current.storedAt <= pendingAt) return false;
     // ⛔ A record that is in flight or not applied to the table yet may change the committed offset.
     const id = idOf(commit), isUpdated = ({ stored }: OffsetAppend) => stored.has(id);
     return table.end >= (this.#unapplied[0] ?? append).start && !isUpdated(append) &&

@@ -38,7 +38,7 @@ export const InitProducerId = api({
   // A new @platformatic/kafka producer sends 0 instead of -1. Id 0 is never allocated.
   const current = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
   try {
-    const assigned = await broker.transactions.init(transactionalId, { timeoutMs, known: current });
+    const assigned = await broker.transactions.init(transactionalId, { timeoutMs, current });
     return {
       errorCode: ERROR_CODES.NONE,
       producerId: assigned.producerId,
