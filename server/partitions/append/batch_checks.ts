@@ -69,7 +69,10 @@ export class BatchChecks {
     } catch (error) {
       decompression.spendSince(startMs);
       const mayBeValid = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
-      throw isBusy && mayBeValid ? new CheckPostponedError(error.code, error.message) : error;
+      if (!isBusy || !mayBeValid) throw error;
+      const text =
+        `the node is too busy to validate the keys of this batch: retry (${error.message})`;
+      throw new CheckPostponedError(error.code, text);
     }
   }
 
