@@ -85,7 +85,7 @@ class BucketChecks {
   async *run(): AsyncGenerator<StoreFinding> {
     // If a basic check fails, all other checks would fail with the same error.
     const basic: Record<string, Check> = {
-      "list the bucket": async () => void await this.#store.folders(""),
+      "list the bucket": async () => void await this.#store.prefixes(""),
       "write and read an object": () => this.#checkSmall(),
     };
     const others: Record<string, Check> = {
@@ -243,7 +243,7 @@ class BucketChecks {
     for (let attempt = 0;; attempt++) {
       const objects = await Array.fromAsync(listObjects(store, prefix));
       const listed = objects.map(({ lengthBytes, name }) => `${name} ${lengthBytes}`).join();
-      const found = await store.folders(prefix);
+      const found = await store.prefixes(prefix);
       if (listed === expected && found.join() === folders.join()) {
         return attempt === 0 ? undefined : { text: "new objects appear in listings with a delay" };
       }

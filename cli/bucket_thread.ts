@@ -75,7 +75,7 @@ export function openBucket(
     get: calling("get"),
     head: calling("head"),
     list: calling("list"),
-    folders: calling("folders"),
+    prefixes: calling("prefixes"),
     delete: calling("delete"),
     deleteMany: calling("deleteMany"),
     copy: calling("copy"),

@@ -119,7 +119,7 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   );
   strictEqual((await cli("remove-node", "x")).code, 2);
   match(
-    (await cli("new-backup-folder", "--yes")).error,
+    (await cli("new-backup-prefix", "--yes")).error,
     /backup is not configured on this node: .*--bucket/,
   );
 });

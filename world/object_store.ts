@@ -11,8 +11,8 @@ export const PAGE_OBJECTS_MAX = 1000;
 export const DELETE_OBJECTS_MAX = 1000;
 /** Maximum size of one read, in bytes. It also bounds a range whose length comes from an object's own content. */
 export const GET_BYTES_MAX = 256 * 1024 * 1024;
-/** Maximum number of prefixes that {@link ObjectStore.folders} returns. */
-export const FOLDERS_MAX = 100_000;
+/** Maximum number of prefixes that {@link ObjectStore.prefixes} returns. */
+export const PREFIXES_MAX = 100_000;
 /** Maximum length of an object's name, as in S3. */
 const NAME_LENGTH_MAX = 1024;
 
@@ -131,8 +131,8 @@ export interface ObjectStore {
    * omitted. Invalid names are always omitted.
    */
   list(prefix: string, options?: { after?: string }): Promise<ObjectPage>;
-  /** Lists the child prefixes of `folder` (empty, or ending with `/`) as sorted, relative names without slashes. */
-  folders(folder: string): Promise<string[]>;
+  /** Lists the child prefixes of `prefix` (empty, or ending with `/`) as sorted, relative names without slashes. */
+  prefixes(prefix: string): Promise<string[]>;
   /** Deletes an object. Succeeds if it does not exist. */
   delete(name: string): Promise<void>;
   /**
@@ -149,7 +149,7 @@ export interface ObjectStore {
   /** Checks the store's features and configuration, for `walrus check-bucket`. It may write to `scratch`. */
   review?(scratch: string): Promise<StoreFinding[]>;
   /** Permanently deletes all object versions under a non-empty prefix, if the store supports versioning. */
-  deleteVersions?(folder: string): Promise<void>;
+  deleteVersions?(prefix: string): Promise<void>;
 }
 
 /** One result of `walrus check-bucket`. */

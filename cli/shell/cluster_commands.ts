@@ -1,6 +1,6 @@
 /**
  * Commands that inspect or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `remove-node`, `new-backup-folder`, `delete`, `trim`.
+ * `remove-node`, `new-backup-prefix`, `delete`, `trim`.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
 import type {
-  BackupFolder,
+  BackupPrefix,
   LocalNode,
   SecretRotation,
   TopicDetails,
@@ -55,7 +55,7 @@ export function clusterCommands(parts: ShellParts): Command[] {
     checkCommand(parts),
     watchCommand(parts),
     removeNodeCommand(parts),
-    newBackupFolderCommand(parts),
+    newBackupPrefixCommand(parts),
     deleteCommand(parts),
     trimCommand(parts),
   ];
@@ -288,25 +288,25 @@ function expectNodesCommand(parts: ShellParts): Command {
     );
 }
 
-function newBackupFolderCommand(parts: ShellParts): Command {
+function newBackupPrefixCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
-    name: "new-backup-folder",
-    summary: "Continue the backup in a new folder.",
+    name: "new-backup-prefix",
+    summary: "Continue the backup under a new prefix.",
     note: "Run this on the original cluster if a clone of it has blocked the backup, if the\n" +
       "bucket was permanently emptied, or after restoring all data directories from\n" +
       "snapshots. It deletes nothing.\n" +
       "Prompts for confirmation if standard input is a terminal.",
-    examples: ["new-backup-folder", "check --within 600"],
+    examples: ["new-backup-prefix", "check --within 600"],
   }).option("-y, --yes", "don't prompt for confirmation")
     .action(({ yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question =
-          "Confirm that this is the original cluster. Move its backup to a new folder?";
+          "Confirm that this is the original cluster. Move its backup to a new prefix?";
         await requireConfirmation(parts, { question, cancelMessage: "Nothing was changed.", yes });
-        const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
+        const moved = await client.http<BackupPrefix>("POST /v1/backup/prefixes");
         printOk(
           parts.output,
-          ` the backup continues in ${moved.folder}. Keep ${moved.previousFolder} ` +
+          ` the backup continues in ${moved.prefix}. Keep ${moved.previousPrefix} ` +
             `while ${parts.prefix}check reports it as in use, or while you need its restore points`,
         );
       })

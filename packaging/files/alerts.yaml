@@ -135,8 +135,8 @@ groups:
         expr: max by (job) (walrus_backup_conflict) > 0
         labels: { severity: critical }
         annotations:
-          summary: "The backup has stopped: a clone of the cluster writes to the same backup folder"
-          description: "Stop the clone. Then run `walrus cli new-backup-folder` on the original cluster."
+          summary: "The backup has stopped: a clone of the cluster writes to the same backup prefix"
+          description: "Stop the clone. Then run `walrus cli new-backup-prefix` on the original cluster."
           runbook: docs/operating/runbooks/backup-conflict.md
 
       - alert: WalrusRestorePointCorrupt

@@ -44,7 +44,7 @@ export const NEW_BACKUP_HISTORY: BackupHistory = {
 };
 
 /** Returns the prefix in the bucket that the cluster writes to. */
-export function backupFolderOf(state: { backup: BackupHistory }, clusterId: string): string {
+export function backupPrefixOf(state: { backup: BackupHistory }, clusterId: string): string {
   return clusterId + state.backup.suffix;
 }
 

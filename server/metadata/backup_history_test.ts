@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
-import { backupFolderOf, CLAIMS_MAX } from "./backup_history.ts";
+import { backupPrefixOf, CLAIMS_MAX } from "./backup_history.ts";
 import { type Command, decodeCommand, encodeCommand } from "./command.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 
@@ -34,16 +34,16 @@ Deno.test("A conflict survives snapshots, and blocks claims until the backup mov
   assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).backup, state.backup);
   assert.equal(claim(2), false);
   assert.deepEqual([apply(MOVE), apply(MOVE), state.backup.unclosed], [true, true, [""]]);
-  assert.deepEqual([backupFolderOf(state, "c"), claim(1, "t", ".a")], ["c.a", true]);
+  assert.deepEqual([backupPrefixOf(state, "c"), claim(1, "t", ".a")], ["c.a", true]);
 });
 
-Deno.test("After a move, late commands for the old folder are rejected", () => {
+Deno.test("After a move, late commands for the old prefix are rejected", () => {
   const { apply, claim, state } = setUp();
   apply(MOVE);
   const segments = [{ partition: "t", segment: 1, generation: 0, sha256: "ab".repeat(32) }];
   assert.equal(claim(1), false);
   assert.equal(apply({ kind: "reportBackupConflict", suffix: "", conflict: "late" }), false);
-  assert.equal(apply({ kind: "storeSegments", folder: "c", segments }), false);
-  assert.equal(apply({ kind: "storeSegments", folder: "c.a", segments }), true);
+  assert.equal(apply({ kind: "storeSegments", prefix: "c", segments }), false);
+  assert.equal(apply({ kind: "storeSegments", prefix: "c.a", segments }), true);
   assert.equal(state.partitions.get("t")!.segments[0]!.stored, "c.a");
 });

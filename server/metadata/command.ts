@@ -215,7 +215,7 @@ const repair = struct({
 
 /** Identifies a segment's object in the bucket. See `SegmentInfo.stored` and `SegmentInfo.sha256`. */
 export interface StoredObject {
-  readonly folder: string;
+  readonly prefix: string;
   readonly sha256: string;
 }
 
@@ -393,7 +393,7 @@ const COMMANDS = {
     /** Whether the log retains all committed messages. If so, the topic doesn't have to be a compacted topic. */
     keepsMessages: bool,
     /** The log's object in the bucket, or `null` if the log was not uploaded. */
-    object: orNull(struct<StoredObject>({ folder: string, sha256: sha256Field })),
+    object: orNull(struct<StoredObject>({ prefix: string, sha256: sha256Field })),
   }),
   /** Finishes a compaction run. `generation` is that of the run's last log. */
   endCompaction: struct({
@@ -446,15 +446,15 @@ const COMMANDS = {
   /** Changes the dynamic settings of a node, or of all nodes if `node` is 0. Merges like `changeSettings`. */
   configureNodes: struct({ node: u32, settings: topicSettings, before: topicSettings }),
   /**
-   * Records that these segments are uploaded under the prefix `folder`. A `null` prefix records that their objects are
+   * Records that these segments are uploaded under `prefix`. A `null` prefix records that their objects are
    * missing and must be uploaded again.
    */
-  storeSegments: struct({ folder: orNull(string), segments: logs }),
+  storeSegments: struct({ prefix: orNull(string), segments: logs }),
   /**
    * Clears the replica sets of segments that are uploaded under this prefix, so that the nodes delete their logs.
    * ⛔ The proposer has just verified each object against a replica.
    */
-  offloadSegments: struct({ folder: string, segments: logs }),
+  offloadSegments: struct({ prefix: string, segments: logs }),
   /**
    * Creates a topic with sealed segments whose logs are on `node` and have this generation. Rejected if the topic
    * exists or the node epoch has changed.
@@ -509,7 +509,7 @@ const COMMANDS = {
    */
   foldSegments: struct({
     partition: string,
-    folder: string,
+    prefix: string,
     sequence: u32,
     sha256: sha256Field,
     replaced: list(struct({ number: u32, generation: u32, sha256: sha256Field })),

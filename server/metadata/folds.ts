@@ -73,14 +73,14 @@ export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo)
 /** Returns a predicate for the entries that can be folded into a manifest under this prefix. */
 export function foldableIn(
   partition: PartitionInfo,
-  { folder, queues }: { folder: string } & Pick<MetadataState, "queues">,
+  { prefix, queues }: { prefix: string } & Pick<MetadataState, "queues">,
 ): (segment: SegmentInfo) => boolean {
   if (partition.compaction.rewrite !== null) return () => false;
   const isNeeded = neededUnfolded(partition);
   // `listsFrom` is not reset when the topic's last queue is deleted.
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
-    isOffloaded(segment) && segment.stored === folder && !isNeeded(segment) &&
+    isOffloaded(segment) && segment.stored === prefix && !isNeeded(segment) &&
     // ⛔ F4: a new leader must be able to locate producer state, queue state and the index of delayed messages (the
     // delay lists) from metadata alone.
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
@@ -152,11 +152,11 @@ export function offloadedSegment(
 /** Builds the entry for a folded range. */
 export function foldedRange(
   summary: RangeSummary,
-  object: Pick<ManifestInfo, "lastNumber" | "sequence"> & { folder: string; sha256: string },
+  object: Pick<ManifestInfo, "lastNumber" | "sequence"> & { prefix: string; sha256: string },
 ): FoldedSegment {
-  const { first, segmentCount } = summary, { folder, lastNumber, sequence, sha256 } = object;
+  const { first, segmentCount } = summary, { prefix, lastNumber, sequence, sha256 } = object;
   const manifest = { sequence, lastNumber, segmentCount, first };
-  return { ...offloadedSegment({ ...summary, generation: 0, sha256 }, folder), manifest };
+  return { ...offloadedSegment({ ...summary, generation: 0, sha256 }, prefix), manifest };
 }
 
 /** Replaces adjacent entries of the partition, and updates its index of aborted transactions. */
@@ -212,7 +212,7 @@ export function applyFold(
   if (partition === undefined) return `${name} was deleted`;
   if (command.kind === "foldSegments") {
     // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
-    if (!command.folder.endsWith(state.backup.suffix)) {
+    if (!command.prefix.endsWith(state.backup.suffix)) {
       return "the backup has moved to a new prefix";
     }
     return fold(state, { partition, command }, changes);
@@ -230,7 +230,7 @@ export function applyFold(
     for (const segment of by) segment.replicaChanges = range.replicaChanges;
     replaceEntries(partition, { old: [range], by });
   } else if (command.rest.number > range.number) {
-    const object = { ...range.manifest, folder: range.stored!, sha256: command.sha256 };
+    const object = { ...range.manifest, prefix: range.stored!, sha256: command.sha256 };
     const rest = { ...foldedRange(command.rest, object), replicaChanges: range.replicaChanges };
     replaceEntries(partition, { old: [range], by: [rest] });
     partition.cursor = Math.max(partition.cursor, rest.baseOffset);
@@ -244,7 +244,7 @@ function fold(
   { command, partition }: { partition: PartitionInfo; command: CommandOf<"foldSegments"> },
   changes: Change[],
 ): string | null {
-  const { folder, replaced, sequence, sha256 } = command;
+  const { prefix, replaced, sequence, sha256 } = command;
   const at = indexFrom(partition, replaced[0]?.number ?? Infinity);
   const old = partition.segments.slice(at, at + replaced.length);
   if (old[0]?.manifest?.sequence === sequence && old[0].sha256 === sha256) return null; // duplicate
@@ -255,8 +255,8 @@ function fold(
     old[i]?.number === number && old[i].generation === generation && old[i].sha256 === sha256
   );
   if (old.length === 0 || !areSame) return changed(partition);
-  if (!old.every(foldableIn(partition, { folder, queues }))) return changed(partition);
-  const object = { folder, sha256, sequence, lastNumber: lastNumberOf(old.at(-1)!) };
+  if (!old.every(foldableIn(partition, { prefix, queues }))) return changed(partition);
+  const object = { prefix, sha256, sequence, lastNumber: lastNumberOf(old.at(-1)!) };
   const range = foldedRange(summaryOf(withAborts(partition, old)), object);
   range.replicaChanges = Math.max(...old.map(({ replicaChanges }) => replicaChanges));
   replaceEntries(partition, { old, by: [range] });

@@ -21,8 +21,8 @@ function offloaded(seals: Record<number, Partial<CommandOf<"sealSegment">>> = {}
   return stateAfter([
     creation([1], { settings: { "local.retention.bytes": "0" } }),
     ...numbers.map((n) => sealing(n, 10, { sealedMs: 100 * n, timestampMsMax: n, ...seals[n] })),
-    { kind: "storeSegments", folder: FOLDER, segments },
-    { kind: "offloadSegments", folder: FOLDER, segments },
+    { kind: "storeSegments", prefix: FOLDER, segments },
+    { kind: "offloadSegments", prefix: FOLDER, segments },
   ]);
 }
 
@@ -30,7 +30,7 @@ function folding(state: MetadataState, from: number, to: number): CommandOf<"fol
   const { foldCount = 0, segments } = state.partitions.get("t")!;
   const replaced = segments.filter(({ number }) => number >= from && number <= to)
     .map(({ generation, number, sha256 }) => ({ number, generation, sha256: sha256! }));
-  const manifest = { folder: FOLDER, sequence: foldCount + 1, sha256: MANIFEST };
+  const manifest = { prefix: FOLDER, sequence: foldCount + 1, sha256: MANIFEST };
   return { kind: "foldSegments", partition: "t", ...manifest, replaced };
 }
 
@@ -71,7 +71,7 @@ Deno.test("F1: foldSegments is rejected if a segment has changed", () => {
   for (const other of [{ generation: 1 }, { sha256: digest(7) }]) {
     assert.ok(!isDone(state, { ...command, replaced: [{ ...first!, ...other }, ...rest] }));
   }
-  assert.ok(!isDone(state, { ...command, folder: "other" }));
+  assert.ok(!isDone(state, { ...command, prefix: "other" }));
   assert.ok(isDone(state, trimming(2)));
   assert.ok(!isDone(state, command));
   assert.equal(entriesOf(state), "2 3 4 5 6 7");
@@ -159,7 +159,7 @@ Deno.test("MetadataMachine.encodeInSteps() encodes the state at its first step, 
   const object = { partition, segment: 1, generation: 0, sha256: MANIFEST };
   const later: Command[] = [
     sealing(2, 5, { partition }),
-    { kind: "storeSegments", folder: FOLDER, segments: [object] },
+    { kind: "storeSegments", prefix: FOLDER, segments: [object] },
     registration(1),
     { kind: "addPartitions", topic: "t", topicEpoch: 1, from: 600, partitions },
     { kind: "changeSettings", topic: "u", topicEpoch: 1, before: {}, settings: { a: "b" } },
@@ -190,7 +190,7 @@ Deno.test("estimatedSnapshotBytes() slightly overestimates a snapshot with many 
   const state = stateAfter([
     creation([1, 2, 3]),
     ...numbers.map((number) => sealing(number, 1, { nextReplicas: [1, 2, 3] })),
-    { kind: "storeSegments", folder: FOLDER, segments },
+    { kind: "storeSegments", prefix: FOLDER, segments },
   ]);
   const ratio = estimatedSnapshotBytes(state) / encodeSnapshot(state).length;
   assert.ok(ratio >= 0.98 && ratio < 1.1, `${ratio}`);

@@ -107,7 +107,7 @@ function replace(
   if (old[0]?.generation === generation) return null; // duplicate
   if (!isCompacted(topic) && !command.keepsMessages) return `${name} is no longer compacted`;
   // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
-  if (command.object?.folder.endsWith(state.backup.suffix) === false) {
+  if (command.object?.prefix.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
   // ⛔ A stale log would resurrect data that has since been deleted.
@@ -157,7 +157,7 @@ function replace(
     generation,
     replicas: state.shared(holders),
     // ⛔ Don't inherit the old logs' objects. Otherwise the new log could be offloaded without ever being uploaded.
-    stored: command.object?.folder ?? null,
+    stored: command.object?.prefix ?? null,
     sha256: command.object?.sha256 ?? null,
     count,
     length: count,

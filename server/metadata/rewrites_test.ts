@@ -158,7 +158,7 @@ Deno.test("replaceSegments records the compacted segment's object, unless the ba
   const { apply, partition, state } = setUp();
   const sha256 = "ab".repeat(32);
   state.backup = { ...state.backup, suffix: ".2" };
-  assert.match(apply(swap({ object: { folder: "a", sha256 } })), /has moved to a new prefix/);
-  assert.equal(apply(swap({ object: { folder: "a.2", sha256 } })), "done");
+  assert.match(apply(swap({ object: { prefix: "a", sha256 } })), /has moved to a new prefix/);
+  assert.equal(apply(swap({ object: { prefix: "a.2", sha256 } })), "done");
   assert.deepEqual([partition.segments[0]!.stored, partition.segments[0]!.sha256], ["a.2", sha256]);
 });

@@ -420,7 +420,7 @@ function readSegment(
   const sealedMs = reader.u64();
   const replicaChanges = reader.u32();
   const timestampMsMax = timestamp.read(reader);
-  const folder = reader.u32();
+  const prefix = reader.u32();
   const isSealed = state === STATE_SEALED;
   const segment: SegmentInfo = {
     number,
@@ -428,7 +428,7 @@ function readSegment(
     leader,
     leaderNodeEpoch,
     replicas,
-    stored: folder === 0 ? null : nodeEpochAt(epochs, folder - 1),
+    stored: prefix === 0 ? null : nodeEpochAt(epochs, prefix - 1),
     sha256: reader.bool() ? sha256Field.read(reader) : null,
     baseOffset,
     isSealing: state === STATE_SEALING,

@@ -86,7 +86,7 @@ export function applyStored(
   changes: Change[],
 ): string | null {
   // ⛔ An operator may delete the old prefix once nothing references it. A delayed command must not add a reference.
-  if (command.folder?.endsWith(state.backup.suffix) === false) {
+  if (command.prefix?.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
   for (const { partition: name, segment: number, ...log } of command.segments) {
@@ -112,28 +112,28 @@ function applyToLog(
   const { generation, partition, segment, sha256 } = log;
   // ⛔ The object of another generation contains different records, and may cover fewer offsets.
   if (segment.generation !== generation || segment.count === null) return false;
-  if (command.kind === "storeSegments") return store(segment, { folder: command.folder, sha256 });
-  return segment.sha256 === sha256 && release(partition, segment, command.folder);
+  if (command.kind === "storeSegments") return store(segment, { prefix: command.prefix, sha256 });
+  return segment.sha256 === sha256 && release(partition, segment, command.prefix);
 }
 
 function store(
   segment: SegmentInfo,
-  { folder, sha256 }: Record<"folder" | "sha256", string | null>,
+  { prefix, sha256 }: Record<"prefix" | "sha256", string | null>,
 ): boolean {
   // An offloaded segment can't be uploaded again. Keep the reference, as the object may be recovered from an archive.
-  if (segment.stored === folder || (folder === null && isOffloaded(segment))) return false;
+  if (segment.stored === prefix || (prefix === null && isOffloaded(segment))) return false;
   // ⛔ An object must have a digest, and a copy under another prefix must have the same digest.
   const isOther = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
-  if (folder !== null && isOther) return false;
-  segment.stored = folder;
-  if (folder !== null) segment.sha256 = sha256;
+  if (prefix !== null && isOther) return false;
+  segment.stored = prefix;
+  if (prefix !== null) segment.sha256 = sha256;
   return true;
 }
 
-function release(partition: PartitionInfo, segment: SegmentInfo, folder: string): boolean {
+function release(partition: PartitionInfo, segment: SegmentInfo, prefix: string): boolean {
   // ⛔ Since the proposal, bucket garbage collection may have found that the object is missing, or a user may have
   // removed the topic's local retention limit.
-  if (segment.stored !== folder || localRetentionOf(partition.topic) === null) return false;
+  if (segment.stored !== prefix || localRetentionOf(partition.topic) === null) return false;
   if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;
   // ⛔ A repair in progress must not add or drop a replica, because it relies on the replicas that are being deleted.

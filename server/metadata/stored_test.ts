@@ -10,12 +10,12 @@ function logs(generation = 0, sha256: string | null = "ab".repeat(32)) {
   return [1, 2, 3, 4, 5].map((segment) => ({ partition: "t", segment, generation, sha256 }));
 }
 
-function store(folder: string | null = "a", generation = 0): Command {
-  return { kind: "storeSegments", folder, segments: logs(generation) };
+function store(prefix: string | null = "a", generation = 0): Command {
+  return { kind: "storeSegments", prefix, segments: logs(generation) };
 }
 
-function release(folder = "a", generation = 0): Command {
-  return { kind: "offloadSegments", folder, segments: logs(generation) };
+function release(prefix = "a", generation = 0): Command {
+  return { kind: "offloadSegments", prefix, segments: logs(generation) };
 }
 
 /** Four sealed segments of ten offsets. `seals` overrides fields of each seal. */
@@ -36,7 +36,7 @@ function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
   return { apply, stored: () => segments.map(({ stored }) => stored) };
 }
 
-Deno.test("offloadSegments offloads only segments uploaded to that folder, including the last sealed one", () => {
+Deno.test("offloadSegments offloads only segments uploaded to that prefix, including the last sealed one", () => {
   const { apply, stored } = setUp();
   assert.deepEqual(apply(release()), []);
   assert.deepEqual(apply(store("a", 1), release()), []);
@@ -99,11 +99,11 @@ Deno.test("A compacted segment doesn't inherit the uploaded state of its source 
 
 Deno.test("storeSegments requires a digest, and copies and offloads must match it", () => {
   const { apply, stored } = setUp(), other = logs(0, "cd".repeat(32));
-  apply({ kind: "storeSegments", folder: "a", segments: logs(0, null) });
+  apply({ kind: "storeSegments", prefix: "a", segments: logs(0, null) });
   assert.equal(stored()[0], null);
-  apply(store("a"), { kind: "storeSegments", folder: "b", segments: other });
+  apply(store("a"), { kind: "storeSegments", prefix: "b", segments: other });
   assert.equal(stored()[0], "a");
-  assert.deepEqual(apply({ kind: "offloadSegments", folder: "a", segments: other }), []);
-  apply(store(null), { kind: "storeSegments", folder: "b", segments: other });
+  assert.deepEqual(apply({ kind: "offloadSegments", prefix: "a", segments: other }), []);
+  apply(store(null), { kind: "storeSegments", prefix: "b", segments: other });
   assert.equal(stored()[0], "b");
 });

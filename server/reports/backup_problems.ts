@@ -32,11 +32,11 @@ export function backupLine(statuses: readonly BucketStatus[]): string | null {
 export function verificationLines(statuses: readonly BucketStatus[]): string[] {
   const report = newestOf(statuses);
   if (report === null) return [];
-  if (report.damage !== null) return [`the backup in ${report.folder} is corrupt`];
+  if (report.damage !== null) return [`the backup in ${report.prefix} is corrupt`];
   const state = report.isVerified
     ? `was verified ${spanText(report.unverifiedMs)} ago`
     : "is not verified yet";
-  return [`the backup in ${report.folder} ${state}`];
+  return [`the backup in ${report.prefix} ${state}`];
 }
 
 /** Returns all backup problems of the cluster. */
@@ -107,7 +107,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     problems.push({
       severity: "error",
       text: `the backup has stopped: ${error}`,
-      advice: "On the original cluster, run: walrus cli new-backup-folder. " +
+      advice: "On the original cluster, run: walrus cli new-backup-prefix. " +
         `Start clones of its hosts without --bucket. See ${RUNBOOKS}/backup-conflict.md`,
     });
   } else if (report.backupLagMs > report.lagThresholdMs) {

@@ -21,7 +21,7 @@ const WELL: BucketReport = {
   missing: [],
   sweepError: null,
   restorePointMs: 1,
-  folder: "c",
+  prefix: "c",
   damage: null,
   unverifiedMs: 200_000,
   isVerified: true,

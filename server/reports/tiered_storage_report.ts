@@ -5,7 +5,7 @@
  */
 
 import {
-  backupFolderOf,
+  backupPrefixOf,
   isOffloaded,
   localRetentionOf,
   type MetadataState,
@@ -37,7 +37,7 @@ export function tieredStorageReport(
   },
 ): TieredStorageReport {
   const counts = { offloadedSegments: 0, offloadedBytes: 0, rehydratingSegments: 0 };
-  const others: Record<string, number> = {}, own = backupFolderOf(state, clusterId ?? "");
+  const others: Record<string, number> = {}, own = backupPrefixOf(state, clusterId ?? "");
   for (const topic of state.topics.values()) {
     const isRehydrating = localRetentionOf(topic) === null;
     for (const { segments } of topic.partitions) {

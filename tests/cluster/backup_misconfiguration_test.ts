@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import type { BackupFolder } from "../../server/protocols/http/api.ts";
+import type { BackupPrefix } from "../../server/protocols/http/api.ts";
 import { cpSync, existsSync } from "node:fs";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import type { Cluster } from "../../server/protocols/http/api.ts";
@@ -102,7 +102,7 @@ Deno.test("The backup stays intact after a wrong bucket name, expired objects or
           /^warning node 1 cannot access the bucket: directory .*typo does not exist$/m,
         );
         await restart(other);
-        await operator.told(/cannot access the bucket: .*other is missing the folder/);
+        await operator.told(/cannot access the bucket: .*other is missing the prefix/);
         await operator.put(4);
         assert.match(await operator.scrape(), /^walrus_bucket_up 0$/m);
         assert.equal(operator.logged(/the bucket is unusable/).length, 2);
@@ -140,14 +140,14 @@ Deno.test("The backup stays intact after a wrong bucket name, expired objects or
       });
 
       const moveBackup = async () => {
-        const moved = await requestHttp<BackupFolder>(
+        const moved = await requestHttp<BackupPrefix>(
           running.clientPorts[0]!,
-          "POST /v1/backup/folders",
+          "POST /v1/backup/prefixes",
         );
-        await until("the new folder is verified", async () => {
+        await until("the new prefix is verified", async () => {
           const { tieredStorage, problems } = await operator.overview();
           const isVerified = tieredStorage[0]!.startsWith(
-            `the backup in ${moved.folder} was verified`,
+            `the backup in ${moved.prefix} was verified`,
           );
           return isVerified && problems.length === 0;
         });
@@ -156,7 +156,7 @@ Deno.test("The backup stays intact after a wrong bucket name, expired objects or
       await step("the operator confirms that this cluster is the original", moveBackup);
 
       await step("the directory is emptied, and the backup starts over", async () => {
-        for (const name of await new DirectoryStore(bucket).folders("")) {
+        for (const name of await new DirectoryStore(bucket).prefixes("")) {
           await Deno.rename(`${bucket}/${name}`, `${other}/${name}`);
         }
         await operator.told(/cannot access the bucket: directory .* does not exist/);

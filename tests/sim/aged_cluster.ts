@@ -176,7 +176,7 @@ function withLatency(base: ObjectStore, clock: SimClock): ObjectStore {
     get: late(base.get),
     head: late(base.head),
     list: late(base.list),
-    folders: late(base.folders),
+    prefixes: late(base.prefixes),
     delete: late(base.delete),
     copy: late(base.copy),
     nowMs: late(base.nowMs),

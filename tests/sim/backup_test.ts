@@ -72,23 +72,23 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
 
 /** Returns the partition's values in each restore point. A `?` marks missing data. */
 async function contentsOf(original: SimBucket, name = "t"): Promise<string[]> {
-  const bucket = original.copy(), folder = bucket.names()[0]?.split("/")[0] ?? "none";
+  const bucket = original.copy(), prefix = bucket.names()[0]?.split("/")[0] ?? "none";
   const contents: string[] = [];
-  for (const listed of await listRestorePoints(bucket.store(), folder)) {
-    contents.push(await valuesOf(bucket, { folder, listed, name }));
+  for (const listed of await listRestorePoints(bucket.store(), prefix)) {
+    contents.push(await valuesOf(bucket, { prefix, listed, name }));
   }
   return contents;
 }
 
 async function valuesOf(
   bucket: SimBucket,
-  { folder, listed, name }: { folder: string; listed: ListedRestorePoint; name: string },
+  { prefix, listed, name }: { prefix: string; listed: ListedRestorePoint; name: string },
 ): Promise<string> {
   const source = { store: bucket.store(), crc32c };
   const moment = await readRestorePoint(source, listed.name);
   const place = moment.partitions.find((partition) => partition.name === name);
   if (place === undefined) return "none";
-  const state = await readStateBefore(source, { folder, restorePoint: moment });
+  const state = await readStateBefore(source, { prefix, restorePoint: moment });
   const segments = new Set(state.partitions.get(name)?.segments);
   for (const { bytes } of moment.commands.filter(({ index }) => index > moment.indexBefore)) {
     state.apply(decodeCommand(bytes), []);
@@ -99,13 +99,13 @@ async function valuesOf(
   for (const segment of segments) {
     const { baseOffset, generation, length, number } = segment;
     if (number < place.firstSegment || number > place.second.segment) continue;
-    const reads: ReadResult[] = [], own = segmentObjectName(folder, segmentIdOf(place, segment));
+    const reads: ReadResult[] = [], own = segmentObjectName(prefix, segmentIdOf(place, segment));
     if (bucket.objects.has(own)) {
       for (const block of (await readSegmentIndex(source, { name: own, sha256: null })).blocks) {
         reads.push(...await readBlocks(source, own, [block]));
       }
     }
-    for (const tail of generation === 0 ? bucket.names(`${folder}/tail/`) : []) {
+    for (const tail of generation === 0 ? bucket.names(`${prefix}/tail/`) : []) {
       for (const piece of await readTailIndex(source, tail)) {
         if (piece.partition !== name || piece.segment !== number) continue;
         reads.push(...await readBlocks(source, tail, [piece]));
@@ -319,7 +319,7 @@ Deno.test("Backup: a new planner resumes from the latest restore point", async (
   const source = { store: bucket.copy().store(), crc32c };
   const added = names("tail/").filter((each) => !before.includes(each));
   const pieces = (await Promise.all(added.map((each) => readTailIndex(source, each)))).flat();
-  assert.equal(pieces.reduce((sum, { entryCount }) => sum + entryCount, 0), 1);
+  assert.equal(pieces.reduce((sum, { messageCount }) => sum + messageCount, 0), 1);
   cluster.finish();
 });
 

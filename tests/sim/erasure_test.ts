@@ -96,7 +96,7 @@ class ErasureSite extends BackedUpSite {
   }
 
   async awaitSweep(): Promise<void> {
-    const last = () => this.bucket.names(`${this.folder}/sweeps/`).at(-1), before = last();
+    const last = () => this.bucket.names(`${this.prefix}/sweeps/`).at(-1), before = last();
     await this.poll("a sweep ends", () => last() !== before);
   }
 
@@ -191,7 +191,7 @@ test("No file contains a deleted value after power losses, including on a node t
 
 test("A sweep reports an unreadable tail object, and erases the others", async (site) => {
   await site.prepare(PEOPLE);
-  const name = `${site.folder}/tail/days/0-damaged`;
+  const name = `${site.prefix}/tail/days/0-damaged`;
   await site.settle("a write", site.bucket.store().put(name, new Uint8Array(100)));
   await site.deletePeople();
   await site.poll("the values are erased", () => site.search(MARK).length === 0);

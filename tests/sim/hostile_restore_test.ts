@@ -126,7 +126,7 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
   cluster.stop();
   // A restore runs in its own process, so its assertion failures don't affect the cluster.
   finish();
-  const moment = named("/restore-points/").at(-1)!, folder = moment.split("/")[0]!;
+  const moment = named("/restore-points/").at(-1)!, prefix = moment.split("/")[0]!;
   const random = new SeededRandom("changes"), outcomes = new Set<string>();
   for (let round = 0; round < ROUNDS; round++) {
     const tails = named("/tail/");
@@ -142,7 +142,7 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
     // Reads it as a node's sweep does. There an assertion failure stops the node, even if it is caught.
     const broken: Error[] = [], unsubscribe = onBrokenInvariant((error) => broken.push(error));
     const read = readRestorePoint(source, moment).then((moment) =>
-      readStateBefore(source, { folder, restorePoint: moment })
+      readStateBefore(source, { prefix, restorePoint: moment })
     );
     await clock.settle(read).catch((error) => {
       if (!(error instanceof MalformedError) && !isObjectStoreError(error, "missing")) {

@@ -65,7 +65,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     {
       file: "server/features/backup/tiers.ts",
       from: "    const { sha256 } = segment;",
-      to: `if (segment.stored) return await this.#propose({ kind: "offloadSegments", folder }, due);
+      to: `if (segment.stored) return await this.#propose({ kind: "offloadSegments", prefix }, due);
       const { sha256 } = segment;`,
     },
   ),
@@ -125,7 +125,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   compactedCountsAsStored: bug("rule 9: an upload counts only for its own generation", "Rule 9:", {
     file: "server/metadata/rewrites.ts",
     from:
-      "    stored: command.object?.folder ?? null,\n    sha256: command.object?.sha256 ?? null,",
+      "    stored: command.object?.prefix ?? null,\n    sha256: command.object?.sha256 ?? null,",
     to: "",
   }),
   cursorBehindEnd: bug("rule 10: a restored offset never exceeds the high watermark", "Rule 10:", {
@@ -173,7 +173,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "claim the backup concurrently",
     {
       file: CLAIMS,
-      from: "claim));\n    await this.requireFolderOwnership();",
+      from: "claim));\n    await this.requirePrefixOwnership();",
       to: "claim));",
     },
   ),
@@ -201,7 +201,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a clone that starts first",
     {
       file: CLAIMS,
-      from: "    if (!this.#isClosed) await this.#put(closedObjectName(folder));",
+      from: "    if (!this.#isClosed) await this.#put(closedObjectName(prefix));",
       to: "",
     },
   ),
@@ -219,7 +219,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "compaction of a clone",
     {
       file: "server/features/backup/new_log_upload.ts",
-      from: "  await new Claims(context).requireFolderOwnership();",
+      from: "  await new Claims(context).requirePrefixOwnership();",
       to: "",
     },
   ),
@@ -247,7 +247,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     }),
     test: { file: "world/real/s3/features_test.ts", filter: "doesn't confirm" },
   },
-  oldFolderStaysOpen: restorableBug(
+  oldPrefixStaysOpen: restorableBug(
     "rule 12: moving the backup closes the old prefix",
     "a clone does not sweep",
     {
@@ -318,7 +318,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: SURVEY,
     from: `    await this.#runPass(others, "second", LATER_STEP_MS);`,
     to: `await this.#runPass(others, "second", LATER_STEP_MS);
-      await this.#confirm();
+      await this.#refreshMetadata();
       if (cursors === undefined) return;
       await this.#runPass([cursors], "second", LATER_STEP_MS);
       cursors.first = cursors.second;`,
@@ -334,7 +334,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "return Promise.resolve();",
   }, {
     file: PLANNER,
-    from: "    await this.#confirm();\n    const snapshot =",
+    from: "    await this.#refreshMetadata();\n    const snapshot =",
     to: "    const snapshot =",
   }),
   unknownCommitStays: bug(

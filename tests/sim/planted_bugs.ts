@@ -367,8 +367,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "    if (known && node.incarnation === node.host) {",
     }, {
       file: "server/cluster/membership/join.ts",
-      from: "  if (known && known.incarnation !== node.incarnation) {",
-      to: "  if (known && node.incarnation === cluster.clusterId) {",
+      from: "  if (registered && registered.incarnation !== node.incarnation) {",
+      to: "  if (registered && node.incarnation === cluster.clusterId) {",
     }],
     scenario: "replacements",
     outside: "always",

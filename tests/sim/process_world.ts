@@ -279,7 +279,7 @@ export function processStore(base: ObjectStore, gate: Gate): ObjectStore {
     get: gated(base.get),
     head: gated(base.head),
     list: gated(base.list),
-    folders: gated(base.folders),
+    prefixes: gated(base.prefixes),
     delete: gated(base.delete),
     copy: gated(base.copy),
     nowMs: gated(base.nowMs),

@@ -163,7 +163,7 @@ Deno.test("Data that is missing from a backup becomes a hole, except at the log 
     const old = objectOf(2).split("/")[0];
     await nextRestorePoint();
     loseAll();
-    const own = (await cluster.clock.settle(bucket.store().folders(""))).length;
+    const own = (await cluster.clock.settle(bucket.store().prefixes(""))).length;
     assert.equal(own, 2);
     await assert.rejects(cluster.clock.settle(cluster.plan()), /2 clusters. Choose one: --cluster/);
     for (const name of bucket.names(old)) bucket.objects.delete(name);

@@ -16,7 +16,6 @@ import { rmdir } from "node:fs/promises";
 import { resolve } from "node:path";
 import {
   checkObjectName,
-  FOLDERS_MAX,
   isObjectName,
   type ObjectBody,
   type ObjectBytes,
@@ -27,6 +26,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   PAGE_OBJECTS_MAX,
+  PREFIXES_MAX,
   resolveRange,
 } from "../object_store.ts";
 import { IrregularFileError, LinkedFolderError, PinnedFolder } from "./pinned_path.ts";
@@ -105,14 +105,14 @@ export class DirectoryStore implements ObjectStore {
     return { objects, hasMore: false };
   }
 
-  async folders(folder: string): Promise<string[]> {
+  async prefixes(folder: string): Promise<string[]> {
     await using chain = await this.#openForList(folder);
     const all = chain === null ? [] : await this.#namesIn(folder, chain.last);
     const names = all.filter((name) => name.endsWith("/"));
-    if (names.length > FOLDERS_MAX) {
+    if (names.length > PREFIXES_MAX) {
       throw new ObjectStoreError(
         "invalid",
-        `${this.url}/${folder} has more than ${FOLDERS_MAX} subdirectories`,
+        `${this.url}/${folder} has more than ${PREFIXES_MAX} subdirectories`,
       );
     }
     return names.map((name) => name.slice(folder.length, -1));

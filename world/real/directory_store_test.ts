@@ -26,7 +26,7 @@ Deno.test("DirectoryStore does not treat a missing directory as empty", () =>
       () => store.get("a/b", { bytesMax: 2 ** 26 }),
       () => store.head("a/b"),
       () => store.list("a/"),
-      () => store.folders(""),
+      () => store.prefixes(""),
       () => store.delete("a/b"),
       () => store.nowMs(),
     ];
@@ -100,7 +100,7 @@ Deno.test("DirectoryStore never follows a symbolic link to a directory", () =>
         () => store.get(name, WHOLE),
         () => store.head(name),
         () => store.list(`${folder}/`),
-        () => store.folders(`${folder}/`),
+        () => store.prefixes(`${folder}/`),
         () => store.copy(name, "a/copy"),
         () => store.copy("a/own", name),
         () => store.put(name, ONE),
@@ -113,7 +113,7 @@ Deno.test("DirectoryStore never follows a symbolic link to a directory", () =>
     }
     assert.deepEqual((await store.list("")).objects.map(({ name }) => name), ["a/own"]);
     await assert.rejects(store.list("../outside/"), { kind: "invalid" });
-    await assert.rejects(store.folders("../"), { kind: "invalid" });
+    await assert.rejects(store.prefixes("../"), { kind: "invalid" });
     await Deno.remove(`${bucket}/.unfinished`);
     await Deno.symlink(outside, `${bucket}/.unfinished`);
     await assert.rejects(new DirectoryStore(bucket).put("a/b", ONE), { kind: "denied" });

@@ -105,23 +105,23 @@ function admitByIdentity(
   const tooOld = tooOldText(hello, view.metadata.format);
   // The node has not been removed. The `removed` code is used because it makes older versions stop.
   if (tooOld !== null) return { reject: tooOld, code: RejectionCode.removed };
-  const known = view.metadata.nodes.get(hello.nodeId);
-  if (known && known.incarnation !== hello.incarnation) {
+  const registered = view.metadata.nodes.get(hello.nodeId);
+  if (registered && registered.incarnation !== hello.incarnation) {
     return {
       reject: `node ${hello.nodeId} is registered with a different data directory ` +
-        `(incarnation ${known.incarnation}, not ${hello.incarnation}): check that its data volume is mounted`,
+        `(incarnation ${registered.incarnation}, not ${hello.incarnation}): check that its data volume is mounted`,
       code: RejectionCode.otherDisk,
     };
   }
   // ⛔ A rolled-back data directory has lost votes, fences and records that the node had acknowledged. The node must
   // not participate in the cluster.
-  if (known && isRolledBackCopy(known.nodeEpoch, hello)) {
+  if (registered && isRolledBackCopy(registered.nodeEpoch, hello)) {
     return { reject: rolledBackText(hello.nodeId), code: RejectionCode.rolledBackCopy };
   }
   // ⛔ A second process with the identity of a connected node runs on a stale copy of its data directory. Registering
   // it would lock out the up-to-date process. (A killed process is no longer connected.)
-  if (known && known.nodeEpoch !== hello.nodeEpoch && view.isConnected(known)) {
-    return { reject: alreadyRunningText(known), code: RejectionCode.alreadyRunning };
+  if (registered && registered.nodeEpoch !== hello.nodeEpoch && view.isConnected(registered)) {
+    return { reject: alreadyRunningText(registered), code: RejectionCode.alreadyRunning };
   }
   // ⛔ The rollback counter also reveals a rolled-back directory, which lacks writes that the node has acknowledged.
   if (view.isRolledBack(hello)) {

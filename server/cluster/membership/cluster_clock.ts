@@ -20,22 +20,22 @@ const CLOCK_SKEW_MS = 60_000;
 
 /** Wraps the local clock, and replaces its wall-clock time with cluster time. */
 export class ClusterClock implements Clock {
-  readonly #own: Clock;
+  readonly #local: Clock;
   readonly #othersMs: () => number[];
   readonly #logger: Logger;
-  readonly #steady: WallClockBounds;
-  #differs = false;
+  readonly #bounds: WallClockBounds;
+  #hasSkew = false;
 
   /** @param othersMs Returns estimates of the peers' current wall-clock times. */
   constructor(own: Clock, options: { othersMs: () => number[]; logger: Logger }) {
-    this.#own = own;
+    this.#local = own;
     this.#othersMs = options.othersMs;
     this.#logger = options.logger;
-    this.#steady = new WallClockBounds(own, options.logger);
+    this.#bounds = new WallClockBounds(own, options.logger);
   }
 
   nowMs(): number {
-    return this.#own.nowMs();
+    return this.#local.nowMs();
   }
 
   /**
@@ -43,12 +43,12 @@ export class ClusterClock implements Clock {
    * times of later segments instead (retention.ts).
    */
   wallMs(): number {
-    return Math.max(this.currentWallTimes().latestMs, this.#steady.now().latestMs);
+    return Math.max(this.currentWallTimes().latestMs, this.#bounds.now().latestMs);
   }
 
   /** The earliest plausible time, for computing ages. */
   earliestWallMs(): number {
-    return Math.min(this.currentWallTimes().earliestMs, this.#steady.now().earliestMs);
+    return Math.min(this.currentWallTimes().earliestMs, this.#bounds.now().earliestMs);
   }
 
   /**
@@ -56,7 +56,7 @@ export class ClusterClock implements Clock {
    * range, so that a clock's old value cannot delay a queue message after the clock has been corrected.
    */
   currentWallTimes(): WallTimeRange {
-    const ownMs = this.#own.wallMs();
+    const ownMs = this.#local.wallMs();
     const all = [ownMs, ...this.#othersMs()].sort((a, b) => a - b);
     // An even number of clocks has two medians.
     const earliestMs = Math.min(ownMs, all[(all.length - 1) >> 1]!);
@@ -66,21 +66,21 @@ export class ClusterClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Timer {
-    return this.#own.after(delayMs, task);
+    return this.#local.after(delayMs, task);
   }
 
   get turns(): Scheduler {
-    return this.#own.turns;
+    return this.#local.turns;
   }
 
   soon(task: () => void): void {
-    this.#own.soon(task);
+    this.#local.soon(task);
   }
 
   #logDifference(aheadMs: number): void {
     const differs = Math.abs(aheadMs) > CLOCK_SKEW_MS;
-    if (differs === this.#differs) return;
-    this.#differs = differs;
+    if (differs === this.#hasSkew) return;
+    this.#hasSkew = differs;
     if (!differs) {
       return this.#logger.log("info", "clock skew is resolved");
     }

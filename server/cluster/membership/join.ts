@@ -259,13 +259,13 @@ export async function admitNewNode(parts: AdmitParts, node: NodeInfo): Promise<J
   if (!metadata.state.nodes.has(node.id)) await requireReachable(parts.peers, node);
   // Decide on up-to-date metadata, because the decision is not validated again.
   await metadata.refresh({ timeoutMs: JOIN_TIMEOUT_MS });
-  const known = metadata.state.nodes.get(node.id);
-  if (known && known.incarnation !== node.incarnation) {
-    throw new RejectedError(otherDiskText(known, node.incarnation));
+  const registered = metadata.state.nodes.get(node.id);
+  if (registered && registered.incarnation !== node.incarnation) {
+    throw new RejectedError(otherDiskText(registered, node.incarnation));
   }
   // ⛔ A removed id leaves metadata before it leaves Raft. If a new data directory were admitted in between, Raft would
   // treat its empty log as that of a voter that has acknowledged entries and voted.
-  if (!known && isMember()) {
+  if (!registered && isMember()) {
     throw new UnavailableError(`node id ${node.id} is still being removed: retry later`);
   }
   if (secret.generation !== generation) {

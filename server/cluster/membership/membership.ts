@@ -203,8 +203,8 @@ export class Membership {
 
   #isAnnounced(): boolean {
     const { metadata: { state }, self } = this.#parts;
-    const known = state.nodes.get(self.id);
-    return known !== undefined && textOf(known) === textOf(self);
+    const registered = state.nodes.get(self.id);
+    return registered !== undefined && textOf(registered) === textOf(self);
   }
 
   #hasOldFormat(): boolean {
@@ -254,10 +254,10 @@ export class Membership {
 
   #isCaughtUp(learner: number): boolean {
     const { progress, committed } = this.#parts.raft.status;
-    const known = progress.get(learner);
+    const peer = progress.get(learner);
     // Metadata changes rarely, so a learner that is down may appear caught up. Promoting it would weaken the quorum.
-    return known !== undefined && known.recentlyActive && known.match > 0 &&
-      known.match + CAUGHT_UP_ENTRIES >= committed;
+    return peer !== undefined && peer.recentlyActive && peer.match > 0 &&
+      peer.match + CAUGHT_UP_ENTRIES >= committed;
   }
 
   /** Also checks the match index, because a node with a stalled disk stays in contact but lacks the latest entry. */

@@ -203,14 +203,14 @@ function keyFrom(material: Uint8Array, purpose: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", material, NOTHING, info, KEY_BYTES));
 }
 
-function encrypt(key: Uint8Array, plain: Uint8Array, signed: Uint8Array): Uint8Array {
-  const cipher = createCipheriv(CIPHER, key, new Uint8Array(12)).setAAD(signed);
+function encrypt(key: Uint8Array, plain: Uint8Array, additionalData: Uint8Array): Uint8Array {
+  const cipher = createCipheriv(CIPHER, key, new Uint8Array(12)).setAAD(additionalData);
   return concatBytes([cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
 }
 
-function decrypt(key: Uint8Array, encrypted: Uint8Array, signed: Uint8Array): Uint8Array {
+function decrypt(key: Uint8Array, encrypted: Uint8Array, additionalData: Uint8Array): Uint8Array {
   const options = { authTagLength: TAG_BYTES };
-  const cipher = createDecipheriv(CIPHER, key, new Uint8Array(12), options).setAAD(signed);
+  const cipher = createDecipheriv(CIPHER, key, new Uint8Array(12), options).setAAD(additionalData);
   cipher.setAuthTag(encrypted.subarray(-TAG_BYTES));
   return concatBytes([cipher.update(encrypted.subarray(0, -TAG_BYTES)), cipher.final()]);
 }

@@ -131,7 +131,7 @@ export class SecretRotation {
     const { metadata: { state }, secret, self } = this.#parts;
     secret.learn(state.secret.rotation);
     if (state.nodes.get(self.id)?.publicKey === self.publicKey) secret.markRegistered();
-    void this.#work();
+    void this.#runPendingSteps();
   }
 
   /**
@@ -199,7 +199,7 @@ export class SecretRotation {
     this.#deadlines.add(deadline);
     this.#mayBeExposed = true;
     this.#confirmConnections();
-    void this.#work();
+    void this.#runPendingSteps();
   }
 
   #confirmConnections(): void {
@@ -222,7 +222,7 @@ export class SecretRotation {
     return this.#parts.raft.isLeader && this.#parts.metadata.state.secret.isDue;
   }
 
-  async #work(): Promise<void> {
+  async #runPendingSteps(): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
     const { clock, secret } = this.#parts;

@@ -142,9 +142,9 @@ export class FailureDetector {
   #outageOf(node: number): Outage {
     const { config, peers } = this.#parts;
     const sinceMs = peers.lastContactMs(node);
-    const known = this.#outages.get(node);
-    if (known?.sinceMs === sinceMs) return known;
-    known?.probe?.close();
+    const previous = this.#outages.get(node);
+    if (previous?.sinceMs === sinceMs) return previous;
+    previous?.probe?.close();
     // ⛔ Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
     const isOnProbation = sinceMs - (this.#lastLongPauseAtMs.get(node) ?? -Infinity) < PROBATION_MS;
     const processPauseMs = isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS;
@@ -163,8 +163,8 @@ export class FailureDetector {
   /** Returns the node's registered process if this node has found its port closed, otherwise `null`. */
   #processWithClosedPort(node: number): NodeProcess | null {
     const nodeEpoch = this.#parts.peers.portClosedOf(node);
-    const isKnown = this.#parts.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
-    return nodeEpoch !== null && isKnown ? { node, nodeEpoch } : null;
+    const isRegistered = this.#parts.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
+    return nodeEpoch !== null && isRegistered ? { node, nodeEpoch } : null;
   }
 
   /** Queries the voters, once per outage. If too few confirm the closed port, the timeout applies. */

@@ -103,7 +103,9 @@ export class LeaderMoves {
     const { isOfAllTopics, node } = this.#parts;
     // Do not move internal topics, because their leaders are group coordinators.
     if (this.#left === 0 || isInternal(topic.name)) return null;
-    if (partition.assigned !== undefined) return this.#returned(partition, partition.assigned);
+    if (partition.assigned !== undefined) {
+      return this.#returnToAssigned(partition, partition.assigned);
+    }
     if (topic.partitions.length === 1 && !isOfAllTopics) return null;
     const ofTopic = this.#topics.get(topic) ?? { counts: topic.leads, hasTransferred: false };
     let next = this.#receiver(ofTopic, () => true);
@@ -130,7 +132,7 @@ export class LeaderMoves {
   }
 
   /** Moves a partition back to its explicitly assigned nodes when they are available again. */
-  #returned(partition: PartitionInfo, assigned: readonly number[]): number | null {
+  #returnToAssigned(partition: PartitionInfo, assigned: readonly number[]): number | null {
     const { leader, replicas } = openSegmentOf(partition);
     const wanted = assigned.filter((id) => this.#parts.available.includes(id));
     const [first = leader] = wanted;

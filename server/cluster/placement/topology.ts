@@ -32,7 +32,7 @@ export interface NodeLocation {
   readonly id: number;
   /** Default: the node's host is its own zone. */
   readonly zone?: string | undefined;
-  /** The host name. Equal names in different zones are different hosts. Default: the node has its own host. */
+  /** The host name, from `--machine`. Equal names in different zones are different hosts. Default: its own host. */
   readonly machine?: string | undefined;
 }
 
@@ -48,14 +48,14 @@ export type Misplacement = "zone" | "machine" | "space";
 /** A node's failure domains, as numbers, and its volume. */
 interface Site {
   readonly zone: number;
-  readonly machine: number;
+  readonly host: number;
   /** Whether the node has `--zone`. */
   readonly hasZone: boolean;
   readonly volume: Volume | undefined;
 }
 
 /** Cost weights of rules 1 to 3. Each outweighs any sum of the lower weights over a replica set. */
-const COST = { machine: 2 ** 20, zone: 2 ** 8, space: 1 } as const;
+const COST = { host: 2 ** 20, zone: 2 ** 8, space: 1 } as const;
 
 /** A snapshot of the nodes' zones, hosts and volumes. It does not include liveness. */
 export class Topology {
@@ -70,17 +70,17 @@ export class Topology {
   ) {
     const numbers = new Map<string, number>();
     const numberOf = (name: string) => numbers.getOrInsert(name, numbers.size);
-    let sumBytes = 0, known = 0;
+    let sumBytes = 0, reported = 0;
     for (const { id, machine: name, zone } of nodes) {
       // Zone names cannot contain a slash, so these keys do not collide with them.
-      const machine = numberOf(name === undefined ? `/${id}` : `${zone ?? ""}//${name}`);
+      const host = numberOf(name === undefined ? `/${id}` : `${zone ?? ""}//${name}`);
       const hasZone = zone !== undefined;
       const volume = volumeOf(id);
-      this.#sites.set(id, { machine, zone: hasZone ? numberOf(zone) : machine, hasZone, volume });
+      this.#sites.set(id, { host, zone: hasZone ? numberOf(zone) : host, hasZone, volume });
       sumBytes += volume?.sizeBytes ?? 0;
-      if (volume !== undefined) known++;
+      if (volume !== undefined) reported++;
     }
-    this.#defaultWeight = known === 0 ? 1 : sumBytes / known;
+    this.#defaultWeight = reported === 0 ? 1 : sumBytes / reported;
   }
 
   /** The node's volume; `undefined` if it is unknown. */
@@ -105,8 +105,8 @@ export class Topology {
   }
 
   /** Returns a numeric id of the node's host. */
-  machineOf(node: number): number {
-    return this.#siteOf(node).machine;
+  hostOf(node: number): number {
+    return this.#siteOf(node).host;
   }
 
   /**
@@ -224,12 +224,12 @@ export class Topology {
 
   /** The cost of a replica on the node by rules 1 and 2 only. */
   #crowdingOf(node: number, replicas: readonly number[]): number {
-    const { machine, zone } = this.#siteOf(node);
+    const { host, zone } = this.#siteOf(node);
     let cost = 0;
     for (const id of replicas) {
       if (id === node) continue;
       const other = this.#siteOf(id);
-      if (other.machine === machine) cost += COST.machine;
+      if (other.host === host) cost += COST.host;
       if (other.zone === zone) cost += COST.zone;
     }
     return cost;
@@ -249,7 +249,7 @@ export class Topology {
   /** A removed node may still be in a replica set. It is treated as having its own zone and host. */
   #siteOf(node: number): Site {
     return this.#sites.get(node) ??
-      { zone: -1 - node, machine: -1 - node, hasZone: false, volume: undefined };
+      { zone: -1 - node, host: -1 - node, hasZone: false, volume: undefined };
   }
 }
 

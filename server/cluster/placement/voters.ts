@@ -28,15 +28,15 @@ const DOMAINS_MIN = 3;
  */
 export function chooseVoters(topology: Topology, candidates: readonly number[]): number[] {
   const zoneOf = (id: number) => topology.zoneOf(id);
-  const machineOf = (id: number) => topology.machineOf(id);
+  const hostOf = (id: number) => topology.hostOf(id);
   const left = [...candidates], voters: number[] = [];
   while (left.length > 0 && voters.length < MAX_VOTERS) {
     const costs = left.map((id) =>
-      MAX_VOTERS * countBeside(id, voters, zoneOf) + countBeside(id, voters, machineOf)
+      MAX_VOTERS * countBeside(id, voters, zoneOf) + countBeside(id, voters, hostOf)
     );
     voters.push(...left.splice(costs.indexOf(Math.min(...costs)), 1));
   }
-  const domainOf = [zoneOf, machineOf].find((of) => new Set(voters.map(of)).size >= DOMAINS_MIN);
+  const domainOf = [zoneOf, hostOf].find((of) => new Set(voters.map(of)).size >= DOMAINS_MIN);
   // ⛔ Z2. Use fewer voters if one zone would otherwise contain half of them.
   while (domainOf !== undefined && !survivesOutage(voters, domainOf)) voters.pop();
   return voters;

@@ -94,9 +94,9 @@ export class MovePlan {
     const { sources, targets, topology } = parts;
     this.#targetsWithSpace = targets.filter((id) => topology.freeShareOf(id) >= FREE_SHARE_FLOOR);
     this.#heldBytes = new Map(sources.map((id) => [id, 0]));
-    const areKnown = sources.every((id) => topology.volumeOf(id) !== undefined);
+    const areReported = sources.every((id) => topology.volumeOf(id) !== undefined);
     this.#sizes = new Map(
-      sources.map((id) => [id, areKnown ? topology.volumeOf(id)!.sizeBytes : 1]),
+      sources.map((id) => [id, areReported ? topology.volumeOf(id)!.sizeBytes : 1]),
     );
   }
 

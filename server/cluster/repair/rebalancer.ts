@@ -217,13 +217,16 @@ export class Rebalancer {
         imbalanceBytesMin: bounds.imbalanceBytesMin ?? IMBALANCE_BYTES_MIN,
       });
       const isAbandoned = () => this.#planning !== planning;
-      await this.#walk(isAbandoned, (...found) => plan.count(...found, this.#mayMove(...found)));
+      await this.#scanSegments(
+        isAbandoned,
+        (...found) => plan.count(...found, this.#mayMove(...found)),
+      );
       const { imbalance, misplaced } = plan;
       // A recent membership change may be part of a rolling restart, or the first of several additions.
       const isStable = clock.nowMs() - this.#nodes.sinceMs >= bounds.afterMs;
       const isForSpace = isStable && plan.isUneven;
       if (isForSpace) {
-        await this.#walk(() => isAbandoned() || plan.isFull, (...found) => {
+        await this.#scanSegments(() => isAbandoned() || plan.isFull, (...found) => {
           if (this.#mayMove(...found)) plan.balance(...found);
         });
       }
@@ -268,7 +271,7 @@ export class Rebalancer {
     return failure === undefined || failure.untilMs <= this.#parts.clock.nowMs();
   }
 
-  #walk(
+  #scanSegments(
     isDone: () => boolean,
     visit: (partition: PartitionInfo, segment: SegmentInfo) => void,
   ): Promise<void> {

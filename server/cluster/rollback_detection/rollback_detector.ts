@@ -96,9 +96,9 @@ export class RollbackDetector {
    * Counters from the same node epoch are ignored, because they are newer than its handshake.
    */
   isRolledBackCopy({ incarnation, nodeEpoch, rollbackCounter }: Hello): boolean {
-    const known = this.#peerCounters.get(incarnation);
-    return known !== undefined && known.nodeEpoch !== nodeEpoch &&
-      known.counter > rollbackCounter;
+    const recorded = this.#peerCounters.get(incarnation);
+    return recorded !== undefined && recorded.nodeEpoch !== nodeEpoch &&
+      recorded.counter > rollbackCounter;
   }
 
   /**

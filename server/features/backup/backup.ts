@@ -5,7 +5,7 @@
  * @module
  */
 
-import { backupFolderOf, MANIFEST_SEGMENTS_MAX, type StoredObject } from "../../metadata/mod.ts";
+import { backupPrefixOf, MANIFEST_SEGMENTS_MAX, type StoredObject } from "../../metadata/mod.ts";
 import { type NewLogUpload, uploadNewLog } from "./new_log_upload.ts";
 import type { Timer } from "../../../world/mod.ts";
 import { type BucketBounds, RejectedError } from "../../common/mod.ts";
@@ -77,7 +77,7 @@ export class Backup {
   readonly context: BackupContext;
   readonly #stop = new AbortController();
   readonly #uploader: Uploader;
-  /** Time at which this node started or the backup moved to another folder. */
+  /** Time at which this node started or the backup moved to another prefix. */
   #startedMs: number;
   #timer: Timer | null = null;
   #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
@@ -89,8 +89,8 @@ export class Backup {
   #currentMs: number | null = null;
   /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
-  /** The backup folder that the status describes. */
-  #folder: string | null = null;
+  /** The backup prefix that the status describes. */
+  #prefix: string | null = null;
   /** Obsolete logs whose deletion is deferred until the backup cycle ends. `null` between cycles. */
   #deferredDeletes: { names: Set<string>; end: Timer } | null = null;
   /** Logs from earlier cycles whose deferred deletion is in progress. */
@@ -163,12 +163,12 @@ export class Backup {
 
   /** The backup status, from metadata and from the Raft leader's latest report. */
   get status(): BackupStatus {
-    const folder = this.#followFolder(), { clock, metadata } = this.context;
+    const prefix = this.#followPrefix(), { clock, metadata } = this.context;
     const { conflict, damage, missing } = metadata.state.backup;
     const ageOf = (ms: number | null) => Math.round(clock.nowMs() - (ms ?? this.#startedMs));
     return {
       ...this.#status,
-      folder,
+      prefix,
       backupLagMs: ageOf(this.#currentMs),
       lagThresholdMs: Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * this.context.everyMs),
       error: conflict ?? this.#status.error,
@@ -182,21 +182,21 @@ export class Backup {
     };
   }
 
-  /** Returns the current backup folder. Resets the status and stops the planner if the folder has changed. */
-  #followFolder(): string {
-    const folder = backupFolderOf(this.context.metadata.state, this.context.clusterId);
-    if (folder === this.#folder) return folder;
+  /** Returns the current backup prefix. Resets the status and stops the planner if the prefix has changed. */
+  #followPrefix(): string {
+    const prefix = backupPrefixOf(this.context.metadata.state, this.context.clusterId);
+    if (prefix === this.#prefix) return prefix;
     this.#endPlanning();
-    if (this.#folder !== null) this.#startedMs = this.context.clock.nowMs();
-    this.#folder = folder;
+    if (this.#prefix !== null) this.#startedMs = this.context.clock.nowMs();
+    this.#prefix = prefix;
     this.#status = UNKNOWN;
     this.#currentMs = this.#verifiedMs = null;
-    return folder;
+    return prefix;
   }
 
   /** Uploads a compacted segment. See {@link uploadNewLog}. */
   uploadNewLog(log: NewLogUpload): Promise<StoredObject> {
-    const context = { ...this.context, folder: this.#followFolder() };
+    const context = { ...this.context, prefix: this.#followPrefix() };
     return uploadNewLog(context, { ...log, signal: this.#stop.signal });
   }
 
@@ -246,13 +246,13 @@ export class Backup {
       this.#appointed = { node: nodeId, term, count: 0, sweepsAtOnce: false };
     }
     const { count, node, sweepsAtOnce } = this.#appointed;
-    const folder = this.#followFolder();
+    const prefix = this.#followPrefix();
     const ageOf = (ms: number | null) => ms === null ? null : clock.nowMs() - ms;
     const ages = { backupLagMs: ageOf(this.#currentMs), unverifiedMs: ageOf(this.#verifiedMs) };
     const appointment = {
       planner: node,
       tenure: `${term} ${count}`,
-      folder,
+      prefix,
       status: { ...this.#status, ...ages },
       wasUnshared: this.#wasUnshared,
       sweepsAtOnce,
@@ -261,7 +261,7 @@ export class Backup {
     const responses = await Promise.all(
       nodes.map((id) => call(id, "appoint", appointment).catch(() => null)),
     );
-    if (folder !== this.#followFolder()) return;
+    if (prefix !== this.#followPrefix()) return;
     const planned = responses[nodes.indexOf(node)]?.planned;
     if (planned) {
       const { isNetworkIsolated: _, ...status } = planned;
@@ -298,16 +298,16 @@ export class Backup {
   #handleAppointment(appointment: Appointment): AppointmentResponse {
     const { planner, status, sweepsAtOnce, tenure, wasUnshared } = appointment;
     const { clock, nodeId, raft } = this.context, uploader = this.#uploader;
-    const folder = this.#followFolder();
-    if (!raft.isLeader && appointment.folder === folder) this.#updateStatus(status);
+    const prefix = this.#followPrefix();
+    if (!raft.isLeader && appointment.prefix === prefix) this.#updateStatus(status);
     this.#wasUnshared = wasUnshared;
     const isUnshared = this.context.unseenNodes().length > 0;
-    const isAppointed = planner === nodeId && appointment.folder === folder &&
+    const isAppointed = planner === nodeId && appointment.prefix === prefix &&
       !this.#stop.signal.aborted;
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
     if (!isAppointed) return { isUnshared, planned: null };
     const planning = this.#planning ??= {
-      planner: new Planner({ ...this.context, folder }, {
+      planner: new Planner({ ...this.context, prefix }, {
         uploader,
         sweepsAtOnce,
         applied: () => raft.status.applied,

@@ -47,7 +47,7 @@ export interface BackupStatus {
   pendingBytes: number;
   /** The error of the last backup cycle, or `null` if it succeeded. */
   error: string | null;
-  /** Whether the backup has stopped because another cluster with the same id uses the folder. See `error`. */
+  /** Whether the backup has stopped because another cluster with the same id uses the prefix. See `error`. */
   isCopy: boolean;
   /** The first few partitions that are stale in the latest restore point. */
   silent: string[];
@@ -55,8 +55,8 @@ export interface BackupStatus {
   missing: string[];
   /** The error of the last sweep, or `null` if it succeeded. */
   sweepError: string | null;
-  /** The folder that the backup is written to. */
-  folder: string;
+  /** The prefix that the backup is written to. */
+  prefix: string;
   /** Why the latest restore point is unusable until the cluster repairs it. `null` if no corruption is known. */
   damage: string | null;
   /** Time since the last successful verification, or since the node started if there was none. */
@@ -91,8 +91,8 @@ export interface LogRange extends SegmentId {
 
 /** A request to upload one object. Only `minutes` and `days` objects have more than one range. */
 export interface UploadJob {
-  /** The folder that the planner has claimed. It is explicit because the uploader's metadata may be stale. */
-  readonly folder: string;
+  /** The prefix that the planner has claimed. It is explicit because the uploader's metadata may be stale. */
+  readonly prefix: string;
   readonly object:
     /** `isRepair`: an earlier upload is missing or corrupt, so an existing object is reused only if fully intact. */
     | { kind: "segment"; header: SegmentHeader; isRepair?: boolean }
@@ -115,8 +115,8 @@ export interface UploadResult {
 export interface Appointment {
   planner: number;
   tenure: string;
-  /** The backup folder in the leader's metadata. A node whose metadata differs does not start a planner. */
-  folder: string;
+  /** The backup prefix in the leader's metadata. A node whose metadata differs does not start a planner. */
+  prefix: string;
   status: PlannerStatus;
   /** Whether some node was using a different bucket at the previous appointment. */
   wasUnshared: boolean;
@@ -173,10 +173,10 @@ export interface BackupContext extends BackupParts, BucketConfig, BucketBounds {
   readonly call: CallNode;
 }
 
-/** A context that is bound to one backup folder. A planner stops when the backup moves. */
-export interface FolderContext extends BackupContext {
-  /** ⛔ Nothing outside this folder is uploaded or deleted. */
-  readonly folder: string;
+/** A context that is bound to one backup prefix. A planner stops when the backup moves. */
+export interface PrefixContext extends BackupContext {
+  /** ⛔ Nothing outside this prefix is uploaded or deleted. */
+  readonly prefix: string;
 }
 
 /** Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the same timeout. */

@@ -36,7 +36,7 @@ async function rateOf(
     BACKUP_RPC.upload.call(peers, 1, {
       object: { kind: "piece" },
       ranges: [{ ...id, from: 0, to: 500 }],
-      folder: "cluster",
+      prefix: "cluster",
       rateLimit: { key: "", bytesPerSecond: requested * MB },
     }),
   );

@@ -208,7 +208,7 @@ class BucketLog implements StoredLog {
   offsetsAt(timestampMs: number): Promise<{ start: number; end: number } | null> {
     return this.#attempt(({ blocks }) => {
       const block = blocks.find(({ timestampMsMax }) => timestampMsMax >= timestampMs);
-      return block ? { start: block.offset, end: block.offset + block.entryCount } : null;
+      return block ? { start: block.offset, end: block.offset + block.messageCount } : null;
     });
   }
 
@@ -225,7 +225,7 @@ class BucketLog implements StoredLog {
 
   lastControl(): Promise<{ position: number; payload: Uint8Array } | null> {
     return this.#attempt((object) => {
-      const number = object.blocks.findLastIndex(({ count, entryCount }) => count > entryCount);
+      const number = object.blocks.findLastIndex(({ count, messageCount }) => count > messageCount);
       if (number < 0) return null;
       const { blocks, window } = this.#window(object, number);
       const { bytes, firstPosition } = blocks[number - window.start]!;

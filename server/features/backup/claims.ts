@@ -1,5 +1,5 @@
 /**
- * Prevents two clusters with the same id from sharing a backup folder. Cloning a host, or reverting to a disk snapshot
+ * Prevents two clusters with the same id from sharing a backup prefix. Cloning a host, or reverting to a disk snapshot
  * or copy, forks the cluster's history. Counters cannot distinguish the forks for long, but random tokens can.
  *
  * ⛔ Rule 12. Before it uploads anything, the planner makes a *claim*:
@@ -10,7 +10,7 @@
  *
  * A clone whose metadata has a token also has all the data that was uploaded under that token. After a fork, each
  * cluster writes its claim before it lists the claims, so at least one cluster detects the other. It records a conflict
- * and *closes* the folder by writing `claims/closed`, which forbids further writes and deletes. That stops both
+ * and *closes* the prefix by writing `claims/closed`, which forbids further writes and deletes. That stops both
  * clusters, because neither can determine which is the original.
  *
  * Rule 12 is defined in docs/internals/backup.md.
@@ -20,22 +20,22 @@
 
 import { isObjectStoreError, listObjects } from "../../../world/mod.ts";
 import { RejectedError, SerialTasks, UnavailableError } from "../../common/mod.ts";
-import { backupFolderOf, type BackupHistory } from "../../metadata/mod.ts";
-import type { FolderContext } from "./backup_calls.ts";
+import { type BackupHistory, backupPrefixOf } from "../../metadata/mod.ts";
+import type { PrefixContext } from "./backup_calls.ts";
 import { claimObjectName, closedObjectName } from "./names.ts";
 
 const EMPTY = new Uint8Array(0);
 
-/** Makes and verifies one planner's claims on the backup folder. */
+/** Makes and verifies one planner's claims on the backup prefix. */
 export class Claims {
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   /** The last claim that this planner has written. */
   #written: string | null = null;
   #isClosed = false;
   /** Serializes claims, because their numbers must be consecutive. */
   readonly #claiming = new SerialTasks();
 
-  constructor(context: FolderContext) {
+  constructor(context: PrefixContext) {
     this.#context = context;
   }
 
@@ -50,57 +50,57 @@ export class Claims {
   }
 
   /**
-   * Checks that no other cluster has claimed or closed the folder. The check only reads, so it works on a full bucket.
+   * Checks that no other cluster has claimed or closed the prefix. The check only reads, so it works on a full bucket.
    *
-   * @returns whether the folder contains a claim of this cluster.
+   * @returns whether the prefix contains a claim of this cluster.
    * @throws the same errors as {@link claim}.
    */
-  async requireFolderOwnership(): Promise<boolean> {
-    const { folder, metadata } = this.#context;
+  async requirePrefixOwnership(): Promise<boolean> {
+    const { prefix, metadata } = this.#context;
     await this.requireNoConflict();
-    let known = this.#known(), listed = await this.#list(known);
-    if (listed.every((name) => known.includes(name))) return listed.length > 0;
+    let recorded = this.#recordedNames(), listed = await this.#list(recorded);
+    if (listed.every((name) => recorded.includes(name))) return listed.length > 0;
     // The unknown claim may be from another planner of this cluster, so refresh metadata before and after listing.
     await metadata.refresh();
-    listed = await this.#list(known = this.#known());
+    listed = await this.#list(recorded = this.#recordedNames());
     await metadata.refresh();
-    const own = new Set([...known, ...this.#known()]);
+    const own = new Set([...recorded, ...this.#recordedNames()]);
     const foreign = listed.findLast((name) => !own.has(name));
     if (foreign === undefined) return listed.length > 0;
     throw await reportConflict(
       this.#context,
-      foreign === closedObjectName(folder)
-        ? `the folder ${folder} was closed to further writes`
+      foreign === closedObjectName(prefix)
+        ? `the prefix ${prefix} was closed to further writes`
         : `found the foreign claim ${foreign}`,
     );
   }
 
-  /** @throws {RejectedError} if metadata records a conflict. Closes the folder first, to stop the other cluster. */
+  /** @throws {RejectedError} if metadata records a conflict. Closes the prefix first, to stop the other cluster. */
   async requireNoConflict(): Promise<void> {
-    const { folder } = this.#context, { conflict } = this.#history;
+    const { prefix } = this.#context, { conflict } = this.#history;
     if (conflict === null) return;
-    if (!this.#isClosed) await this.#put(closedObjectName(folder));
+    if (!this.#isClosed) await this.#put(closedObjectName(prefix));
     this.#isClosed = true;
     throw new RejectedError(conflict);
   }
 
   /** Name of the oldest claim in metadata. The sweep deletes the claims that sort before it. */
   get oldestName(): string {
-    return this.#known()[0] ?? "";
+    return this.#recordedNames()[0] ?? "";
   }
 
   async #claim(): Promise<void> {
-    const { clusterId, folder, metadata, random } = this.#context;
+    const { clusterId, prefix, metadata, random } = this.#context;
     await this.requireNoConflict();
-    const { claimCount, suffix, unclosed } = this.#history, previous = this.#known().at(-1);
-    // ⛔ Close the old folders. Otherwise a clone could claim an old folder and delete segments that are not copied yet.
+    const { claimCount, suffix, unclosed } = this.#history, previous = this.#recordedNames().at(-1);
+    // ⛔ Close the old prefixes. Otherwise a clone could claim one and delete segments that are not copied yet.
     for (const old of unclosed) await this.#put(closedObjectName(clusterId + old));
     // Write the previous claim first. Otherwise attempts during an outage would evict all written claims from metadata.
     if (previous !== undefined && previous !== this.#written) await this.#write(previous);
     const claim = { number: claimCount + 1, token: random.uuid().replaceAll("-", "").slice(-16) };
     await metadata.propose({ kind: "claimBackup", suffix, ...claim });
-    await this.#write(claimObjectName(folder, claim));
-    await this.requireFolderOwnership();
+    await this.#write(claimObjectName(prefix, claim));
+    await this.requirePrefixOwnership();
   }
 
   async #write(name: string): Promise<void> {
@@ -117,22 +117,26 @@ export class Claims {
   }
 
   /** Lists the claims from the oldest known one onward. A bucket that denies deletes accumulates years of claims. */
-  async #list(known: readonly string[]): Promise<string[]> {
-    const { folder, store } = this.#context, prefix = `${folder}/claims/`;
-    const page = await store.list(prefix, { after: known[0]?.replace(/-\w+$/, "") ?? prefix });
+  async #list(recorded: readonly string[]): Promise<string[]> {
+    const { prefix, store } = this.#context, claimsPrefix = `${prefix}/claims/`;
+    const page = await store.list(claimsPrefix, {
+      after: recorded[0]?.replace(/-\w+$/, "") ?? claimsPrefix,
+    });
     const names = page.objects.map(({ name }) => name);
     // One page is enough. It is larger than the set of known claims, so a full page always contains a foreign one.
-    if (names.length > 1 || known.length === 0) return names;
+    if (names.length > 1 || recorded.length === 0) return names;
     // The bucket has lost claims. Another cluster may have written new ones with lower numbers.
-    for await (const { name } of listObjects(store, prefix)) return [...new Set([name, ...names])];
+    for await (const { name } of listObjects(store, claimsPrefix)) {
+      return [...new Set([name, ...names])];
+    }
     return names;
   }
 
   /** Returns the object names of the claims in metadata, oldest first. */
-  #known(): string[] {
+  #recordedNames(): string[] {
     const { claimCount, tokens } = this.#history, first = claimCount - tokens.length + 1;
-    const { folder } = this.#context;
-    return tokens.map((token, at) => claimObjectName(folder, { number: first + at, token }));
+    const { prefix } = this.#context;
+    return tokens.map((token, at) => claimObjectName(prefix, { number: first + at, token }));
   }
 
   get #history(): BackupHistory {
@@ -140,23 +144,23 @@ export class Claims {
   }
 }
 
-/** Returns the backup history of the context's folder. @throws {UnavailableError} if the backup has moved. */
-export function historyOf({ clusterId, folder, metadata }: FolderContext): BackupHistory {
-  if (backupFolderOf(metadata.state, clusterId) === folder) return metadata.state.backup;
-  throw new UnavailableError(`${folder} is not this node's current backup folder`);
+/** Returns the backup history of the context's prefix. @throws {UnavailableError} if the backup has moved. */
+export function historyOf({ clusterId, prefix, metadata }: PrefixContext): BackupHistory {
+  if (backupPrefixOf(metadata.state, clusterId) === prefix) return metadata.state.backup;
+  throw new UnavailableError(`${prefix} is not this node's current backup prefix`);
 }
 
 /**
- * Records in metadata that another cluster with the same id uses the folder. This stops the backup until an operator
- * moves it to a new folder. Returns the error for the caller to throw.
+ * Records in metadata that another cluster with the same id uses the prefix. This stops the backup until an operator
+ * moves it to a new prefix. Returns the error for the caller to throw.
  */
 export async function reportConflict(
-  context: FolderContext,
+  context: PrefixContext,
   evidence: string,
 ): Promise<RejectedError> {
-  const { conflict: known, suffix } = historyOf(context);
-  const conflict = known ?? `another cluster with the same id writes to the bucket: ${evidence}`;
-  if (known === null) {
+  const { conflict: recorded, suffix } = historyOf(context);
+  const conflict = recorded ?? `another cluster with the same id writes to the bucket: ${evidence}`;
+  if (recorded === null) {
     context.logger.log("error", `the backup has stopped: ${conflict}`);
     await context.metadata.propose({ kind: "reportBackupConflict", suffix, conflict });
   }

@@ -91,7 +91,7 @@ export interface Block {
   /** Number of positions in the block. */
   count: number;
   /** Number of offsets in the block. */
-  entryCount: number;
+  messageCount: number;
   /** Byte position of the block in the object. */
   at: number;
   lengthBytes: number;
@@ -135,7 +135,7 @@ const BLOCK_FIELDS = {
   position: u64,
   offset: u64,
   count: u64,
-  entryCount: u64,
+  messageCount: u64,
   at: u64,
   lengthBytes: u32,
   timestampMsMax: timestamp,
@@ -194,7 +194,7 @@ export class DataObjectWriter {
         block.timestampMsMax = Math.max(block.timestampMsMax, reader.largestTimestampMs);
       }
       block.count = position - block.position;
-      block.entryCount = offset - block.offset;
+      block.messageCount = offset - block.offset;
       block.lengthBytes += reader.end - start;
       block.checksum = crc32c(bytes, start, reader.end, block.checksum);
       this.#hashes.at(-1)?.update(bytes.subarray(start, reader.end));
@@ -227,7 +227,7 @@ export class DataObjectWriter {
     const last = this.#blocks.at(-1);
     if (last !== undefined && last.lengthBytes < this.#blockBytes) return last;
     const timestampMsMax = last?.timestampMsMax ?? -1;
-    const empty = { count: 0, entryCount: 0, lengthBytes: 0, checksum: 0 };
+    const empty = { count: 0, messageCount: 0, lengthBytes: 0, checksum: 0 };
     this.#blocks.push({ position, offset, at: this.#at, timestampMsMax, ...empty });
     if (this.#isSegment) this.#hashes.push(newSha256());
     return this.#blocks.at(-1)!;
@@ -237,9 +237,9 @@ export class DataObjectWriter {
 /** Computes a segment's digest from its blocks. */
 function digestOfBlocks(blocks: readonly Block[]): Digest {
   const digest = { length: 0, entries: 0, checksum: 0 };
-  for (const { checksum, count, entryCount, lengthBytes } of blocks) {
+  for (const { checksum, count, messageCount, lengthBytes } of blocks) {
     digest.length += count;
-    digest.entries += entryCount;
+    digest.entries += messageCount;
     digest.checksum = joinCrc32c(digest.checksum, checksum, lengthBytes);
   }
   return digest;
@@ -268,7 +268,7 @@ export async function readSegmentIndex(
       throw corrupt(name, "the blocks in its index are not contiguous");
     }
     position += block.count;
-    offset += block.entryCount;
+    offset += block.messageCount;
     at += block.lengthBytes;
   }
   return { digest: digestOfBlocks(blocks), blocks, sha256 };
@@ -303,8 +303,10 @@ function decodeIndex<T>(
   }
 }
 
-function validateBlock(name: string, { at, count, entryCount, lengthBytes }: Block): void {
-  if (count > 0 && entryCount <= count && lengthBytes > 0 && lengthBytes <= BLOCK_BYTES_MAX) return;
+function validateBlock(name: string, { at, count, messageCount, lengthBytes }: Block): void {
+  if (count > 0 && messageCount <= count && lengthBytes > 0 && lengthBytes <= BLOCK_BYTES_MAX) {
+    return;
+  }
   throw corrupt(name, `its index has an invalid size for the block at byte ${at}`);
 }
 
@@ -353,7 +355,7 @@ async function checkedRecords(
   { crc32c, sha256 }: ObjectSource,
   { block, bytes, name }: { name: string; block: Block | SegmentBlock; bytes: Uint8Array },
 ): Promise<ReadResult> {
-  const { at, checksum, count, entryCount, lengthBytes, offset, position } = block;
+  const { at, checksum, count, messageCount, lengthBytes, offset, position } = block;
   if (bytes.length < lengthBytes || crc32c(bytes, 0, lengthBytes, 0) !== checksum) {
     throw corrupt(name, `checksum mismatch in the block at byte ${at}`);
   }
@@ -364,13 +366,13 @@ async function checkedRecords(
   }
   // Validate the framing here, because record readers assert that it is correct.
   const found = countRecords(bytes);
-  if (found?.count !== count || found.entryCount !== entryCount) {
+  if (found?.count !== count || found.entryCount !== messageCount) {
     throw corrupt(name, `the records in the block at byte ${at} do not match the index`);
   }
   return {
     bytes,
     count,
-    entryCount,
+    entryCount: messageCount,
     firstPosition: position,
     firstOffset: offset,
     isContinued: false,

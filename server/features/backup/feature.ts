@@ -45,7 +45,7 @@ export interface BackupFeature extends Feature<{ moveBackup(): Promise<MovedBack
   readonly isDeleteDeferred: (name: string) => boolean;
 }
 
-/** Loads the rest of this folder. */
+/** Loads the rest of this directory. */
 export async function loadBucketCode(world: BucketWorld): Promise<BucketCode> {
   return world.bucketCode ?? await import("./mod.ts");
 }

@@ -25,10 +25,10 @@ const MANIFESTS_MAX = 64;
 /** One metadata state, with a cache of the manifests that it references. */
 export class FoldedLogs {
   readonly state: MetadataState;
-  readonly #source: ObjectSource & { folder: string };
+  readonly #source: ObjectSource & { prefix: string };
   readonly #read = new BoundedMap<FoldedRange, Promise<RangeSegments | null>>(MANIFESTS_MAX);
 
-  constructor(source: ObjectSource & { folder: string }, state: MetadataState) {
+  constructor(source: ObjectSource & { prefix: string }, state: MetadataState) {
     this.#source = source;
     this.state = state;
   }
@@ -60,15 +60,15 @@ export class FoldedLogs {
   }
 
   #segmentsOf(folded: Folded): Promise<RangeSegments | null> {
-    const known = this.#read.get(folded.range) ?? this.#load(folded);
-    this.#read.renew(folded.range, known);
-    return known;
+    const segments = this.#read.get(folded.range) ?? this.#load(folded);
+    this.#read.renew(folded.range, segments);
+    return segments;
   }
 
-  /** Also tries the current folder, because an old state may reference a folder that was copied and then deleted. */
+  /** Also tries the current prefix, because an old state may reference a prefix that was copied and then deleted. */
   async #load(folded: Folded): Promise<RangeSegments | null> {
-    for (const folder of new Set([folded.range.stored!, this.#source.folder])) {
-      const segments = await unlessUnusable(readRange(this.#source, folded, folder));
+    for (const prefix of new Set([folded.range.stored!, this.#source.prefix])) {
+      const segments = await unlessUnusable(readRange(this.#source, folded, prefix));
       if (segments !== null) return segments;
     }
     return null;

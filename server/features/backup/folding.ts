@@ -55,26 +55,26 @@ export class Folding {
   }
 
   /** Returns the first entry of each partition's next fold. */
-  findFoldable(folder: string): Promise<Due[]> {
+  findFoldable(prefix: string): Promise<Due[]> {
     return this.#find((partition) =>
-      localRetentionOf(partition.topic) === null ? undefined : this.#nextRun(partition, folder)?.[0]
+      localRetentionOf(partition.topic) === null ? undefined : this.#nextRun(partition, prefix)?.[0]
     );
   }
 
   /** Folds the partition's oldest run of entries. */
-  async fold({ partition }: Due, folder: string): Promise<void> {
-    const run = this.#isCurrent(partition) ? this.#nextRun(partition, folder) : null;
+  async fold({ partition }: Due, prefix: string): Promise<void> {
+    const run = this.#isCurrent(partition) ? this.#nextRun(partition, prefix) : null;
     if (run === null) return;
     const sequence = (partition.foldCount ?? 0) + 1, entries = withAborts(partition, run);
     const bytes = await this.#encode(partition, { run, entries }), sha256 = sha256Of(bytes);
     const { topicEpoch, name: partitionName } = partition;
     const id = { partition: partitionName, sequence, sha256 };
-    const name = manifestObjectName(folder, { ...id, topicEpoch });
+    const name = manifestObjectName(prefix, { ...id, topicEpoch });
     await this.#context.store.put(name, bytes);
     // ⛔ F1. Read the manifest back, because after `foldSegments` commits it is the only record of these segments.
     await readManifest(this.#context, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
-    await this.#context.metadata.propose({ kind: "foldSegments", ...id, folder, replaced });
+    await this.#context.metadata.propose({ kind: "foldSegments", ...id, prefix, replaced });
   }
 
   /** Encodes the manifest. This is a separate method so that the decoded rows are freed before V8 promotes them. */
@@ -99,9 +99,9 @@ export class Folding {
     }
   }
 
-  #nextRun(partition: PartitionInfo, folder: string): SegmentInfo[] | null {
+  #nextRun(partition: PartitionInfo, prefix: string): SegmentInfo[] | null {
     const { foldEntriesMin, manifestSegmentsMax, metadata } = this.#context;
-    const isFoldable = foldableIn(partition, { folder, queues: metadata.state.queues });
+    const isFoldable = foldableIn(partition, { prefix, queues: metadata.state.queues });
     return nextRunOf(partition.segments, {
       foldEntriesMin,
       manifestSegmentsMax,

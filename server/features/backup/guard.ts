@@ -2,7 +2,7 @@
  * Guards all access to the bucket. It allows requests only after verifying the bucket's identity, and diagnoses
  * problems with the bucket.
  *
- * - **Identity.** The correct bucket has `cluster.json` in the cluster's folder. A cluster without uploads creates it.
+ * - **Identity.** The correct bucket has `cluster.json` under the backup prefix. A cluster without uploads creates it.
  * - **Health.** A probe object is written, read and deleted at startup, once a day, and after failed requests.
  * - **Sharing.** Each node writes a marker object and looks for those of its peers. A missing marker means that the
  *   nodes use different buckets.
@@ -22,7 +22,7 @@ import {
   type Random,
   type Timer,
 } from "../../../world/mod.ts";
-import { backupFolderOf, isOffloaded, type Metadata, type NodeInfo } from "../../metadata/mod.ts";
+import { backupPrefixOf, isOffloaded, type Metadata, type NodeInfo } from "../../metadata/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import { BUCKET_FORMAT } from "./data_object.ts";
 import { clusterObjectName, probeObjectName } from "./names.ts";
@@ -42,7 +42,7 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   denied: "Check the credentials, and their permissions to write, read and list objects",
   noBucket:
     "Check the name in --bucket, or the mount. Walrus does not create the bucket or directory. " +
-    "If the bucket was emptied permanently, run: walrus cli new-backup-folder",
+    "If the bucket was emptied permanently, run: walrus cli new-backup-prefix",
 };
 const FULL_ADVICE =
   "If the bucket is full, raise its quota, or lower backup.retention.ms to delete older restore points";
@@ -76,13 +76,13 @@ export interface BucketGuardParts {
   everyMs: number;
 }
 
-/** The bucket lacks a folder that metadata references. */
+/** The bucket lacks a prefix that metadata references. */
 class WrongBucketError extends ObjectStoreError {
-  constructor(url: string, folder: string) {
-    const text = `${url} is missing the folder ${folder}, in which this cluster has stored data`;
+  constructor(url: string, prefix: string) {
+    const text = `${url} is missing the prefix ${prefix}, under which this cluster has stored data`;
     const advice = "Check the name in --bucket, or the mount. If that data is permanently lost, " +
-      `create the empty object ${clusterObjectName(folder)} there. ` +
-      "To start a new backup instead, run: walrus cli new-backup-folder";
+      `create the empty object ${clusterObjectName(prefix)} there. ` +
+      "To start a new backup instead, run: walrus cli new-backup-prefix";
     super("noBucket", text, { advice });
   }
 }
@@ -95,8 +95,8 @@ export class BucketGuard {
   readonly #counts = { calls: 0, failedCalls: 0, uploadedBytes: 0, downloadedBytes: 0 };
   /** The latest check for `cluster.json`, and the time at which its result expires. */
   #acceptance = { done: Promise.resolve(), endMs: -Infinity };
-  /** The folder to which `#acceptance`, `#others` and the last probe apply. */
-  #folder: string;
+  /** The prefix to which `#acceptance`, `#others` and the last probe apply. */
+  #prefix: string;
   #wasAccepted = false;
   #problem: BucketHealth["problem"] = null;
   #warnings: string[] = [];
@@ -138,7 +138,7 @@ export class BucketGuard {
 
   constructor(parts: BucketGuardParts) {
     this.#parts = parts;
-    this.#folder = backupFolderOf(parts.metadata.state, parts.clusterId);
+    this.#prefix = backupPrefixOf(parts.metadata.state, parts.clusterId);
     const { store } = parts;
     const counts = this.#counts;
     async function* counted(body: AsyncIterable<Uint8Array>) {
@@ -164,7 +164,7 @@ export class BucketGuard {
       },
       head: (name) => this.#call(() => store.head(name)),
       list: (prefix, options) => this.#call(() => store.list(prefix, options)),
-      folders: (folder) => this.#call(() => store.folders(folder)),
+      prefixes: (prefix) => this.#call(() => store.prefixes(prefix)),
       nowMs: () => this.#call(() => store.nowMs()),
     };
   }
@@ -180,7 +180,7 @@ export class BucketGuard {
 
   /** The bucket's health, for the node's status report. */
   get health(): BucketHealth {
-    this.#followFolder();
+    this.#followPrefix();
     return {
       url: this.#parts.store.url,
       problem: this.#problem,
@@ -192,7 +192,7 @@ export class BucketGuard {
 
   /** `null` if all live nodes are confirmed to share this node's bucket, otherwise the reason. */
   get notSharedReason(): string | null {
-    this.#followFolder();
+    this.#followPrefix();
     const [other] = this.#unconfirmedPeers();
     return other ? `node ${other.id} is not confirmed to use the same bucket` : null;
   }
@@ -211,11 +211,11 @@ export class BucketGuard {
     this.#acceptance = { done: Promise.resolve(), endMs: -Infinity };
   }
 
-  /** Resets the state if the backup has moved to another folder. */
-  #followFolder(): void {
-    const folder = backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
-    if (folder === this.#folder) return;
-    this.#folder = folder;
+  /** Resets the state if the backup has moved to another prefix. */
+  #followPrefix(): void {
+    const prefix = backupPrefixOf(this.#parts.metadata.state, this.#parts.clusterId);
+    if (prefix === this.#prefix) return;
+    this.#prefix = prefix;
     this.#wasAccepted = false;
     this.#others.clear();
     this.#isProbeDue = true;
@@ -255,7 +255,7 @@ export class BucketGuard {
 
   #requireVerifiedBucket(): Promise<void> {
     const { clock, everyMs } = this.#parts;
-    this.#followFolder();
+    this.#followPrefix();
     if (clock.nowMs() < this.#acceptance.endMs) return this.#acceptance.done;
     const acceptance = this.#acceptance = { done: this.#accept(), endMs: Infinity };
     acceptance.done.then(() => ACCEPTED_CYCLES, () => FIRST_BACKOFF_CYCLES)
@@ -264,23 +264,23 @@ export class BucketGuard {
   }
 
   /**
-   * ⛔ Accepts an empty folder only if the cluster has uploaded nothing. Otherwise a typo or an unmounted volume would
+   * ⛔ Accepts an empty prefix only if the cluster has uploaded nothing. Otherwise a typo or an unmounted volume would
    * look like the loss of all objects, and the backup would continue in the wrong location.
    */
   async #accept(): Promise<void> {
     const { clusterId, logger, store } = this.#parts;
-    const name = clusterObjectName(this.#folder);
+    const name = clusterObjectName(this.#prefix);
     const found = await store.head(name);
     if (found === null) {
-      const needed = await this.#neededFolders();
+      const needed = await this.#neededPrefixes();
       // The refresh may have revealed that the backup has moved.
-      this.#followFolder();
-      if (name !== clusterObjectName(this.#folder)) return await this.#accept();
-      for (const folder of needed) {
+      this.#followPrefix();
+      if (name !== clusterObjectName(this.#prefix)) return await this.#accept();
+      for (const prefix of needed) {
         // Accept any object as evidence. A lifecycle rule expires `cluster.json` first, because it is the oldest.
-        const isThere = await store.head(clusterObjectName(folder)) !== null ||
-          (await store.list(`${folder}/`)).objects.length > 0;
-        if (!isThere) throw new WrongBucketError(store.url, folder);
+        const isThere = await store.head(clusterObjectName(prefix)) !== null ||
+          (await store.list(`${prefix}/`)).objects.length > 0;
+        if (!isThere) throw new WrongBucketError(store.url, prefix);
       }
       if (this.#wasAccepted) logger.log("warn", "bucket object is missing", { object: name });
     }
@@ -291,22 +291,22 @@ export class BucketGuard {
         if (!isObjectStoreError(error, "exists")) throw error;
       });
     }
-    this.#wasAccepted ||= name === clusterObjectName(this.#folder);
+    this.#wasAccepted ||= name === clusterObjectName(this.#prefix);
   }
 
-  /** Returns the folders that must exist: the cluster's own if it was used, and any that has offloaded segments. */
-  async #neededFolders(): Promise<Set<string>> {
+  /** Returns the prefixes that must exist: the cluster's own if it was used, and any that has offloaded segments. */
+  async #neededPrefixes(): Promise<Set<string>> {
     const { metadata } = this.#parts;
     await metadata.refresh().catch(() => {
       throw new ObjectStoreError("unavailable", "the first use of a bucket requires a quorum");
     });
-    const folders = new Set(this.#wasAccepted ? [this.#folder] : []);
+    const prefixes = new Set(this.#wasAccepted ? [this.#prefix] : []);
     for (const { segments } of metadata.state.partitions.values()) {
       for (const segment of segments) {
-        if (segment.stored === this.#folder || isOffloaded(segment)) folders.add(segment.stored!);
+        if (segment.stored === this.#prefix || isOffloaded(segment)) prefixes.add(segment.stored!);
       }
     }
-    return folders;
+    return prefixes;
   }
 
   #scheduleCheck(delayMs: number): void {
@@ -340,7 +340,7 @@ export class BucketGuard {
   async #probe(): Promise<void> {
     const { clock, logger, store } = this.#parts;
     const before = { problem: this.#problem, warnings: this.#warnings, ms: this.#probedMs };
-    const folder = this.#folder;
+    const prefix = this.#prefix;
     try {
       await this.#requireVerifiedBucket();
       this.#warnings = await this.#probeOperations();
@@ -350,7 +350,7 @@ export class BucketGuard {
       this.#problem = { text: message, advice: advice ?? ADVICE[kind] ?? OUTAGE_ADVICE };
     }
     this.#probedMs = clock.nowMs();
-    this.#isProbeDue = this.#problem !== null || folder !== this.#folder;
+    this.#isProbeDue = this.#problem !== null || prefix !== this.#prefix;
     if (this.#state === "stopped") return;
     if (this.#problem !== null) {
       const { advice, text } = this.#problem;
@@ -367,8 +367,8 @@ export class BucketGuard {
 
   /** Tests each operation, and writes this node's marker object. Returns warnings that do not stop the backup. */
   async #probeOperations(): Promise<string[]> {
-    const { self, store } = this.#parts, folder = this.#folder;
-    const name = probeObjectName(folder, self), scratch = `${name}-test`;
+    const { self, store } = this.#parts, prefix = this.#prefix;
+    const name = probeObjectName(prefix, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes).catch(async (error) => {
       // Some object stores report an exceeded quota as access denied. Reads still succeed in that case.
@@ -376,7 +376,7 @@ export class BucketGuard {
       if (FULL_ERROR.test(message)) {
         throw new ObjectStoreError(kind, message, { advice: FULL_ADVICE });
       }
-      const isReadable = await store.head(clusterObjectName(folder)).then(Boolean, () => false);
+      const isReadable = await store.head(clusterObjectName(prefix)).then(Boolean, () => false);
       if (advice !== undefined || !isReadable) throw error;
       const both = `${ADVICE[kind] ?? "Reads work, but writes fail"}. ${FULL_ADVICE}`;
       throw new ObjectStoreError(kind, message, { advice: both });
@@ -385,9 +385,9 @@ export class BucketGuard {
       throw new ObjectStoreError("unavailable", `${scratch} differs from what was written`);
     }
     await store.put(name, bytes);
-    const all = await Array.fromAsync(listObjects(store, `${folder}/probes/`));
+    const all = await Array.fromAsync(listObjects(store, `${prefix}/probes/`));
     const oldMs = await store.nowMs() - ABANDONED_MS;
-    const warnings = (await store.lifecycleRules?.(`${folder}/`) ?? [])
+    const warnings = (await store.lifecycleRules?.(`${prefix}/`) ?? [])
       .map((rule) => `the lifecycle rule ${rule}`);
     try {
       await store.delete(scratch);
@@ -400,7 +400,7 @@ export class BucketGuard {
   }
 
   async #findPeerMarkers(): Promise<void> {
-    const { clock, logger, self, store } = this.#parts, folder = this.#folder;
+    const { clock, logger, self, store } = this.#parts, prefix = this.#prefix;
     let isAnyNew = false;
     for (const { id, nodeEpoch } of this.#unconfirmedPeers()) {
       const checkedMs = clock.nowMs();
@@ -409,7 +409,7 @@ export class BucketGuard {
         isAnyNew = true;
       }
       const other = this.#others.get(id)!;
-      if (await store.head(probeObjectName(folder, { id, nodeEpoch }))) other.state = "found";
+      if (await store.head(probeObjectName(prefix, { id, nodeEpoch }))) other.state = "found";
       else if (other.state === "sought" && checkedMs - other.sinceMs >= OTHERS_MS) {
         other.state = "overdue";
         const text = "a peer's probe object is missing: configure the same bucket on all nodes";
@@ -417,7 +417,7 @@ export class BucketGuard {
       }
     }
     // A newly started peer looks for this node's marker object, so rewrite the object if it was deleted.
-    if (isAnyNew && !await store.head(probeObjectName(folder, self))) this.#isProbeDue = true;
+    if (isAnyNew && !await store.head(probeObjectName(prefix, self))) this.#isProbeDue = true;
   }
 
   /** Returns the peers whose marker objects have not been found. */

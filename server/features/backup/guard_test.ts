@@ -81,7 +81,7 @@ Deno.test("BucketGuard detects a node with a different bucket, including after t
   assert.deepEqual(bucket.names("c/probes/"), ["c/probes/n1-r1"], "old ones are deleted");
 });
 
-Deno.test("BucketGuard rejects a bucket that lacks the folder with the cluster's data", async () => {
+Deno.test("BucketGuard rejects a bucket that lacks the prefix with the cluster's data", async () => {
   const { bucket, clock, lines, segment, start } = setUp();
   segment.stored = "c";
   const { store } = start(1);
@@ -89,7 +89,7 @@ Deno.test("BucketGuard rejects a bucket that lacks the folder with the cluster's
   assert.equal(lines.length, 1);
   assert.match(
     lines[0]!,
-    /is unusable: s3:\/\/simulated is missing the folder c, .*Check the name/,
+    /is unusable: s3:\/\/simulated is missing the prefix c, .*Check the name/,
   );
   // The result must not be "missing" or an empty listing, because no object is known to be lost.
   for (
@@ -108,12 +108,12 @@ Deno.test("BucketGuard rejects a bucket that lacks the folder with the cluster's
   );
 });
 
-Deno.test("BucketGuard requires the old folder after an in-place restore", async () => {
+Deno.test("BucketGuard requires the old prefix after an in-place restore", async () => {
   const { bucket, clock, segment, start } = setUp();
   Object.assign(segment, { stored: "old", replicas: [] });
   const guard = start(1);
   await clock.runFor(MINUTE_MS);
-  assert.match(guard.health.problem!.text, /is missing the folder old/);
+  assert.match(guard.health.problem!.text, /is missing the prefix old/);
   await bucket.store().put("old/cluster.json", ONE);
   await clock.runFor(MINUTE_MS);
   assert.equal(guard.health.problem, null);

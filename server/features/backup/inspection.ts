@@ -16,7 +16,7 @@ import { listObjects, MalformedError, type ObjectInfo } from "../../../world/mod
 import { BoundedMap, forEachConcurrently } from "../../common/mod.ts";
 import { isFolded, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import { segmentWith } from "../../replication/mod.ts";
-import type { FolderContext } from "./backup_calls.ts";
+import type { PrefixContext } from "./backup_calls.ts";
 import { reportConflict } from "./claims.ts";
 import {
   type Block,
@@ -85,7 +85,7 @@ export class Inspector {
   readonly lost: WeakSet<SegmentInfo> = new WeakSet();
   /** New tail objects that may not appear in listings yet. */
   readonly unlisted: Set<string> = new Set();
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   readonly #signal: AbortSignal;
   /**
    * Corrupt objects, which every inspection rereads. The value is the first block of the read that failed, or `null` to
@@ -98,7 +98,7 @@ export class Inspector {
   readonly #indexed: Map<string, string | null> = new Map();
   #covered = new TailCoverage();
 
-  constructor(context: FolderContext, signal: AbortSignal) {
+  constructor(context: PrefixContext, signal: AbortSignal) {
     this.#context = context;
     this.#signal = signal;
     // Start with the objects known to be bad, because a sample is unlikely to find them again.
@@ -143,9 +143,9 @@ export class Inspector {
 
   /** Returns the {@link versionOf} of each readable tail object. */
   async #listTails(sample: Sample): Promise<Map<string, string | null>> {
-    const { folder, store } = this.#context;
+    const { prefix, store } = this.#context;
     const tails = new Map<string, string | null>([...this.unlisted].map((name) => [name, null]));
-    for await (const object of listObjects(store, `${folder}/tail/`)) {
+    for await (const object of listObjects(store, `${prefix}/tail/`)) {
       const { name } = object, version = versionOf(object);
       this.unlisted.delete(name);
       tails.delete(name);
@@ -158,20 +158,20 @@ export class Inspector {
     return tails;
   }
 
-  /** Returns the segments whose objects are listed. After a restore or a move, some are in previous folders. */
+  /** Returns the segments whose objects are listed. After a restore or a move, some are under previous prefixes. */
   async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
-    const { clock, folder: own, metadata, store } = this.#context;
-    const folders = new Set([own]), listed = new WeakSet<SegmentInfo>();
+    const { clock, prefix: own, metadata, store } = this.#context;
+    const prefixes = new Set([own]), listed = new WeakSet<SegmentInfo>();
     await clock.turns.forEach(
       metadata.state.partitions.values(),
-      ({ segments }) => segments.forEach(({ stored }) => folders.add(stored ?? own)),
+      ({ segments }) => segments.forEach(({ stored }) => prefixes.add(stored ?? own)),
     );
-    for (const folder of folders) {
-      await listUnfolded({ store, folder }, metadata.state.partitions.values(), (object) => {
+    for (const prefix of prefixes) {
+      await listUnfolded({ store, prefix }, metadata.state.partitions.values(), (object) => {
         this.#signal.throwIfAborted();
         const id = parseSegmentObjectName(object.name),
           segment = id && segmentWith(metadata.state, id);
-        if (!segment || (segment.stored ?? own) !== folder || !mayHold(object, segment)) return;
+        if (!segment || (segment.stored ?? own) !== prefix || !mayHold(object, segment)) return;
         listed.add(segment);
         sample.offer(object.name);
       });
@@ -194,14 +194,14 @@ export class Inspector {
 
   async #absentOf(folded: Folded, sample: Sample): Promise<string[]> {
     const { clock, store } = this.#context, { partition, range } = folded;
-    const folder = range.stored!, absent: string[] = [];
+    const prefix = range.stored!, absent: string[] = [];
     const segments = await unlessUnusable(readRange(this.#context, folded));
-    if (segments === null) return [manifestObjectOf(folded, folder).name];
+    if (segments === null) return [manifestObjectOf(folded, prefix).name];
     const last = segments.withNumber(range.manifest.lastNumber)!;
-    const listed = await listEntries({ store, folder }, { partition, from: range.number, last });
+    const listed = await listEntries({ store, prefix }, { partition, from: range.number, last });
     await clock.turns.next("background");
     for (const segment of segments.all()) {
-      const name = segmentObjectName(folder, segmentIdOf(partition, segment));
+      const name = segmentObjectName(prefix, segmentIdOf(partition, segment));
       // Fall back to a HEAD request, because a listing may omit the newest objects.
       if (mayHold(listed.get(name) ?? await store.head(name), segment)) sample.offer(name);
       else absent.push(name);
@@ -215,11 +215,11 @@ export class Inspector {
     for (const name of new Set([...absent, ...this.#corrupt.keys()])) {
       if (missing.length >= CORRUPT_OBJECTS_MAX) return;
       const manifest = parseManifestName(name), id = parseSegmentObjectName(name);
-      const folder = manifest === null
+      const prefix = manifest === null
         ? id && (await logs.find(id))?.stored
         : state.partitions.get(manifest.partition)?.segments
           .find(({ sha256 }) => sha256 === manifest.sha256)?.stored;
-      if (folder && name.startsWith(`${folder}/`)) missing.push(name);
+      if (prefix && name.startsWith(`${prefix}/`)) missing.push(name);
     }
   }
 
@@ -374,18 +374,18 @@ export class Inspector {
   }
 
   #objectOf(partition: PartitionInfo, segment: SegmentInfo): string {
-    const folder = segment.stored ?? this.#context.folder;
-    return segmentObjectName(folder, segmentIdOf(partition, segment));
+    const prefix = segment.stored ?? this.#context.prefix;
+    return segmentObjectName(prefix, segmentIdOf(partition, segment));
   }
 }
 
 /** A uniform random sample of names, in random order. */
 class Sample {
   readonly names: string[] = [];
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   #offered = 0;
 
-  constructor(context: FolderContext) {
+  constructor(context: PrefixContext) {
     this.#context = context;
   }
 

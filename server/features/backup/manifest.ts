@@ -1,6 +1,6 @@
 /**
  * A segment manifest: the object that lists the segments of a folded range (`metadata/folds.ts`). It contains no
- * messages, and its content does not depend on the node, the folder or the partition.
+ * messages, and its content does not depend on the node, the prefix or the partition.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -78,13 +78,13 @@ export interface ManifestObject {
   readonly sha256: string;
 }
 
-/** Returns the manifest object of a range. `folder` defaults to the one in metadata. */
+/** Returns the manifest object of a range. `prefix` defaults to the one in metadata. */
 export function manifestObjectOf(
   { partition: { topicEpoch, name: partition }, range }: Folded,
-  folder: string = range.stored!,
+  prefix: string = range.stored!,
 ): ManifestObject {
   const { manifest: { sequence } } = range, sha256 = range.sha256!;
-  return { name: manifestObjectName(folder, { partition, topicEpoch, sequence, sha256 }), sha256 };
+  return { name: manifestObjectName(prefix, { partition, topicEpoch, sequence, sha256 }), sha256 };
 }
 
 /** Describes a missing object. Adds the offset range for a manifest, or returns `null` if it is no longer needed. */
@@ -125,9 +125,9 @@ export async function readManifest(
 export async function readRange(
   source: ObjectSource,
   folded: Folded,
-  folder?: string,
+  prefix?: string,
 ): Promise<RangeSegments> {
-  return (await readManifest(source, manifestObjectOf(folded, folder))).segmentsOf(folded.range);
+  return (await readManifest(source, manifestObjectOf(folded, prefix))).segmentsOf(folded.range);
 }
 
 /** An encoded manifest. Rows are decoded on demand, because decoding all would use four times the memory. */

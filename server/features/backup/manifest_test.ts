@@ -20,9 +20,9 @@ function folded(timesMs: readonly number[]): { manifest: Manifest; range: Folded
       timestampMsMax: ms,
       abortedFrom: null,
       sha256: SHA256,
-    }, "folder")
+    }, "prefix")
   );
-  const object = { folder: "folder", sha256: SHA256, sequence: 1, lastNumber: segments.length };
+  const object = { prefix: "prefix", sha256: SHA256, sequence: 1, lastNumber: segments.length };
   const range = foldedRange(summaryOf(segments), object) as FoldedRange;
   return { manifest: new Manifest(encodeManifest(segments)), range };
 }

@@ -50,9 +50,11 @@ export class MetadataLog {
   /** Returns the snapshot for a cycle that started at bucket time `startMs`. It is not newer than the current state. */
   async begin(startMs: number): Promise<Snapshot> {
     const { clock, machine, cycleMsMax } = this.#context;
-    const known = this.#snapshot;
+    const current = this.#snapshot;
     // ⛔ Reuse only a recently used snapshot. The sweep deletes it with the last restore point that references it.
-    if (known && known.budgetBytes > 0 && startMs - known.usedMs <= cycleMsMax) return known;
+    if (current && current.budgetBytes > 0 && startMs - current.usedMs <= cycleMsMax) {
+      return current;
+    }
     const commands = this.#commands = { list: [], bytes: 0 }, { index } = machine;
     this.#snapshot = null;
     const encoded = await clock.turns.run(machine.encodeInSteps());

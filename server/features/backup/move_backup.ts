@@ -5,13 +5,13 @@
  * @module
  */
 
-import { backupFolderOf } from "../../metadata/mod.ts";
+import { backupPrefixOf } from "../../metadata/mod.ts";
 import type { BaseContext } from "../contract/mod.ts";
 
 /** The backup prefixes before and after a move. */
 export interface MovedBackup {
-  readonly previousFolder: string;
-  readonly folder: string;
+  readonly previousPrefix: string;
+  readonly prefix: string;
 }
 
 /**
@@ -25,11 +25,11 @@ export async function moveBackup(
   { clusterId, logger, metadata, random }: BaseContext,
 ): Promise<MovedBackup> {
   await metadata.refresh();
-  const previousFolder = backupFolderOf(metadata.state, clusterId);
+  const previousPrefix = backupPrefixOf(metadata.state, clusterId);
   // The suffix is random because a clone of this cluster may move its backup too.
-  const newSuffix = `.${random.uuid().slice(-12)}`, folder = clusterId + newSuffix;
+  const newSuffix = `.${random.uuid().slice(-12)}`, prefix = clusterId + newSuffix;
   const { suffix } = metadata.state.backup;
   await metadata.propose({ kind: "moveBackup", suffix, newSuffix });
-  logger.log("info", "moved the backup to a new prefix", { previousFolder, folder });
-  return { previousFolder, folder };
+  logger.log("info", "moved the backup to a new prefix", { previousPrefix, prefix });
+  return { previousPrefix, prefix };
 }

@@ -1,12 +1,12 @@
 /**
- * The names of a cluster's objects. All start with the backup _folder_, a key prefix that consists of the cluster id
+ * The names of a cluster's objects. All start with the backup _prefix_, which consists of the cluster id
  * and, if the backup has moved, a suffix. Numbers are zero-padded, so listings are in numeric order.
  *
- * | name in the folder | object |
+ * | name under the prefix | object |
  * | ------------------ | ------ |
  * | `cluster.json` | format version and cluster id; identifies the correct bucket |
  * | `claims/000000000042-5e1c09a7b2d4f836` | a claim (empty): number, token (`claims.ts`) |
- * | `claims/closed` | empty; forbids all further writes and deletes in the folder |
+ * | `claims/closed` | empty; forbids all further writes and deletes under the prefix |
  * | `probes/n2-6f3a91c0` | the marker object of a node epoch, which its peers look for |
  * | `segments/orders~1/3/0000000057-4711000-0` | a segment: topic~epoch, partition, number, base offset, generation |
  * | `manifests/orders~1/3/0000000012-9f86…0a08` | a segment manifest: topic~epoch, partition, sequence, SHA-256 |
@@ -77,29 +77,29 @@ const TIME = /^[^/]+\/[\w-]+\/(\d{4}-\d\d-\d\d)\/(\d\d)(\d\d)(\d\d)(\d{3})/;
 const RESTORE_POINT_NAME =
   /^[^/]+\/restore-points\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(-partial)?$/;
 
-/** Returns the name of the object that identifies the folder's cluster. */
-export function clusterObjectName(folder: string): string {
-  return `${folder}/cluster.json`;
+/** Returns the name of the object that identifies the prefix's cluster. */
+export function clusterObjectName(prefix: string): string {
+  return `${prefix}/cluster.json`;
 }
 
 /** Returns the name of a claim object. */
-export function claimObjectName(folder: string, claim: { number: number; token: string }): string {
-  return `${folder}/claims/${`${claim.number}`.padStart(12, "0")}-${claim.token}`;
+export function claimObjectName(prefix: string, claim: { number: number; token: string }): string {
+  return `${prefix}/claims/${`${claim.number}`.padStart(12, "0")}-${claim.token}`;
 }
 
-/** Returns the name of the object that stops all clusters that use the folder. It sorts after all claims. */
-export function closedObjectName(folder: string): string {
-  return `${folder}/claims/closed`;
+/** Returns the name of the object that stops all clusters that use the prefix. It sorts after all claims. */
+export function closedObjectName(prefix: string): string {
+  return `${prefix}/claims/closed`;
 }
 
 /** Returns the name of the marker object by which peers verify that a node uses the same bucket. */
-export function probeObjectName(folder: string, node: { id: number; nodeEpoch: string }): string {
-  return `${folder}/probes/${writerOf(node)}`;
+export function probeObjectName(prefix: string, node: { id: number; nodeEpoch: string }): string {
+  return `${prefix}/probes/${writerOf(node)}`;
 }
 
 /** Returns the name of a segment object. */
-export function segmentObjectName(folder: string, id: SegmentId): string {
-  return `${folder}/segments/${segmentPath(id)}-${id.baseOffset}-${id.generation}`;
+export function segmentObjectName(prefix: string, id: SegmentId): string {
+  return `${prefix}/segments/${segmentPath(id)}-${id.baseOffset}-${id.generation}`;
 }
 
 /** The inverse of {@link segmentObjectName}; `null` for any other name. */
@@ -110,25 +110,25 @@ export function parseSegmentObjectName(name: string): SegmentId | null {
 
 /** Returns the common prefix of all segment objects of a topic. */
 export function topicPrefixOf(
-  folder: string,
+  prefix: string,
   { topicEpoch, name }: { name: string; topicEpoch: number },
 ): string {
-  const { prefix } = segmentNamesFrom(folder, { partition: name, topicEpoch, segment: 0 });
-  return prefix.replace(/\d+\/$/, "");
+  const first = segmentNamesFrom(prefix, { partition: name, topicEpoch, segment: 0 });
+  return first.partitionPrefix.replace(/\d+\/$/, "");
 }
 
 /** Returns the listing parameters for a partition's segment objects, starting at this segment. */
 export function segmentNamesFrom(
-  folder: string,
+  prefix: string,
   id: PartitionId & { segment: number },
-): { prefix: string; after: string } {
-  const after = `${folder}/segments/${segmentPath(id)}`;
-  return { prefix: after.slice(0, after.lastIndexOf("/") + 1), after };
+): { partitionPrefix: string; after: string } {
+  const after = `${prefix}/segments/${segmentPath(id)}`;
+  return { partitionPrefix: after.slice(0, after.lastIndexOf("/") + 1), after };
 }
 
 /** Returns the name of a segment manifest. */
-export function manifestObjectName(folder: string, id: ManifestId): string {
-  return `${folder}/manifests/${segmentPath({ ...id, segment: id.sequence })}-${id.sha256}`;
+export function manifestObjectName(prefix: string, id: ManifestId): string {
+  return `${prefix}/manifests/${segmentPath({ ...id, segment: id.sequence })}-${id.sha256}`;
 }
 
 /** The inverse of {@link manifestObjectName}; `null` for any other name. */
@@ -148,16 +148,16 @@ export function segmentIdOf(
 }
 
 /** Returns the name of a tail object with a single chunk. */
-export function chunkObjectName(folder: string, id: ChunkId): string {
-  return `${folder}/tail/pieces/${segmentPath(id)}-${id.from}-${id.to}`;
+export function chunkObjectName(prefix: string, id: ChunkId): string {
+  return `${prefix}/tail/pieces/${segmentPath(id)}-${id.from}-${id.to}`;
 }
 
 /** Returns the name of a tail object that many partitions share. `sequence` must be unique per writer. */
 export function sharedTailName(
-  folder: string,
+  prefix: string,
   name: { kind: "minutes" | "days"; timeMs: number; writer: string; sequence: number },
 ): string {
-  return `${folder}/tail/${name.kind}/${timePath(name.timeMs)}-${name.writer}-${name.sequence}`;
+  return `${prefix}/tail/${name.kind}/${timePath(name.timeMs)}-${name.writer}-${name.sequence}`;
 }
 
 /**
@@ -177,15 +177,15 @@ export function parseTailName(name: string): TailName | null {
 }
 
 /** Returns the name of the metadata snapshot at this Raft index. */
-export function snapshotObjectName(folder: string, index: number): string {
-  return `${folder}/meta/${`${index}`.padStart(16, "0")}`;
+export function snapshotObjectName(prefix: string, index: number): string {
+  return `${prefix}/meta/${`${index}`.padStart(16, "0")}`;
 }
 
 /** Returns the name of a restore point object. */
-export function restorePointObjectName(folder: string, name: RestorePointName): string {
+export function restorePointObjectName(prefix: string, name: RestorePointName): string {
   const { indexBefore, isWhole, snapshotIndex, timeMs, writer } = name;
   const last = isWhole ? writer : `${writer}-partial`;
-  return `${folder}/restore-points/${timePath(timeMs)}-${indexBefore}-${snapshotIndex}-${last}`;
+  return `${prefix}/restore-points/${timePath(timeMs)}-${indexBefore}-${snapshotIndex}-${last}`;
 }
 
 /** The inverse of {@link restorePointObjectName}; `null` for any other name. */
@@ -198,8 +198,8 @@ export function parseRestorePointName(name: string): RestorePointName | null {
 }
 
 /** Returns the name of the object that marks a completed sweep. */
-export function sweepObjectName(folder: string, timeMs: number): string {
-  return `${folder}/sweeps/${timePath(timeMs)}`;
+export function sweepObjectName(prefix: string, timeMs: number): string {
+  return `${prefix}/sweeps/${timePath(timeMs)}`;
 }
 
 /** Parses the time in the name of a restore point or sweep, in Unix milliseconds. Returns NaN if there is none. */

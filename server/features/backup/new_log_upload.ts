@@ -7,7 +7,7 @@
 
 import { CallTimeoutError, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import type { StoredObject } from "../../metadata/mod.ts";
-import type { FolderContext, UploadJob } from "./backup_calls.ts";
+import type { PrefixContext, UploadJob } from "./backup_calls.ts";
 import { Claims } from "./claims.ts";
 import type { SegmentHeader } from "./data_object.ts";
 
@@ -28,17 +28,17 @@ export interface NewLogUpload {
  * scratch, so with a timeout no upload to a slow bucket would ever complete.
  *
  * @throws {UnavailableError} if no replica can upload it.
- * @throws {RejectedError | ObjectStoreError} if another cluster uses the folder, or the claims cannot be listed.
+ * @throws {RejectedError | ObjectStoreError} if another cluster uses the prefix, or the claims cannot be listed.
  */
 export async function uploadNewLog(
-  context: FolderContext,
+  context: PrefixContext,
   { bytesPerSecond, header, replicas, signal }: NewLogUpload & { signal: AbortSignal },
 ): Promise<StoredObject> {
-  const { call, folder, isLive, metadata, unseenNodes } = context;
+  const { call, prefix, isLive, metadata, unseenNodes } = context;
   const { baseOffset, topicEpoch, generation, length, partition, segment } = header;
   const range = { partition, topicEpoch, segment, baseOffset, generation, from: 0, to: length };
   const job: UploadJob = {
-    folder,
+    prefix,
     object: { kind: "segment", header },
     ranges: [range],
     rateLimit: { key: "compaction", bytesPerSecond },
@@ -52,14 +52,14 @@ export async function uploadNewLog(
   }
   // ⛔ Rule 12 (docs/internals/backup.md). No new claim is needed, because no restore point references the object before
   // metadata has its SHA-256.
-  await new Claims(context).requireFolderOwnership();
+  await new Claims(context).requirePrefixOwnership();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {
     while (isLive(node) && !metadata.state.isGone(range)) {
       signal.throwIfAborted();
       try {
         const { failures, sha256 } = await call(node, "upload", job, CALL_TIMEOUT_MS);
-        if (sha256 !== null) return { folder, sha256 };
+        if (sha256 !== null) return { prefix, sha256 };
         reason = failures[0]!.reason;
       } catch (error) {
         if (error instanceof CallTimeoutError) continue;

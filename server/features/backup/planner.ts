@@ -19,7 +19,7 @@ import {
 } from "../../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import { isFolded, type SegmentInfo } from "../../metadata/mod.ts";
-import type { FolderContext, LogEnd, PlannerStatus } from "./backup_calls.ts";
+import type { LogEnd, PlannerStatus, PrefixContext } from "./backup_calls.ts";
 import { Claims, reportConflict } from "./claims.ts";
 import { MetadataLog, type Snapshot } from "./metadata_log.ts";
 import { unlessUnusable } from "./object_check.ts";
@@ -76,7 +76,7 @@ interface Newest extends Pick<RestorePoint, "indexBefore" | "timeMs"> {
 
 /** Runs backup cycles from its construction until {@link stop}. Owns the sweeper, the verifier and the claims. */
 export class Planner {
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   readonly #parts: PlannerParts;
   readonly #stop = new AbortController();
   readonly #uploads: Uploads;
@@ -119,7 +119,7 @@ export class Planner {
   #bucketFailures = 0;
   readonly #clockWarnings = new LogLimiter({ intervalMs: WARNING_MS });
 
-  constructor(context: FolderContext, parts: PlannerParts) {
+  constructor(context: PrefixContext, parts: PlannerParts) {
     this.#context = context;
     this.#parts = parts;
     const { everyMs, jobs, machine, metadata } = context, { signal } = this.#stop;
@@ -229,7 +229,7 @@ export class Planner {
     if (failures >= FULL_CYCLES && this.#isBucketUsable) this.#sweeper.maybeFreeSpace();
   }
 
-  /** Whether the bucket is readable and the folder belongs to this cluster. */
+  /** Whether the bucket is readable and the prefix belongs to this cluster. */
   get #isBucketUsable(): boolean {
     const { conflict } = this.#context.metadata.state.backup;
     const isRunning = !this.#stop.signal.aborted && this.#newest !== undefined;
@@ -257,7 +257,7 @@ export class Planner {
     await this.#verifier.checkNewest();
     // An idle cluster writes nothing to the bucket.
     if (this.#isIdle && !this.#isRestorePointDue && await this.#isStillIdle()) {
-      return void await this.#claims.requireFolderOwnership();
+      return void await this.#claims.requirePrefixOwnership();
     }
     const startMs = await this.#bucketMs();
     this.#bucketFailures = 0;
@@ -274,21 +274,21 @@ export class Planner {
 
   /** Initializes the planner from the latest restore point. Using an older one would only cause duplicate uploads. */
   async #takeOver(): Promise<void> {
-    const { clock, everyMs, folder, metadata, cycleMsMax, store } = this.#context;
+    const { clock, everyMs, prefix, metadata, cycleMsMax, store } = this.#context;
     let listed: ListedRestorePoint | undefined;
     // List only the latest day. A bucket that denies deletes accumulates years of restore points.
-    for (const day of (await store.folders(`${folder}/restore-points/`)).reverse()) {
-      listed ??= (await listRestorePoints(store, folder, day)).at(-1);
+    for (const day of (await store.prefixes(`${prefix}/restore-points/`)).reverse()) {
+      listed ??= (await listRestorePoints(store, prefix, day)).at(-1);
     }
     const restorePoint = listed &&
       await unlessUnusable(readRestorePoint(this.#context, listed.name));
-    await this.#confirm();
-    const isClaimed = await this.#claims.requireFolderOwnership();
+    await this.#refreshMetadata();
+    const isClaimed = await this.#claims.requirePrefixOwnership();
     if (!restorePoint) return void (this.#newest = null);
     // A claim precedes every restore point. Without one, the restore point's origin cannot be established.
     if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
     for (const name of restorePoint.tails) {
-      this.#verifier.inspector.unlisted.add(`${folder}/${name}`);
+      this.#verifier.inspector.unlisted.add(`${prefix}/${name}`);
     }
     const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - restorePoint.startMs);
     let isAhead = restorePoint.indexAfter > this.#parts.applied();
@@ -314,10 +314,10 @@ export class Planner {
     }
     this.#plannedMs = currentMs;
     if (listed!.isWhole) this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
-    await this.#remember(restorePoint);
+    await this.#setNewest(restorePoint);
   }
 
-  async #remember({ indexBefore, partitions: all, timeMs }: RestorePoint): Promise<void> {
+  async #setNewest({ indexBefore, partitions: all, timeMs }: RestorePoint): Promise<void> {
     await this.#context.clock.turns.next("background");
     const partitions = new Map(all.map((partition) => [partition.name, partition]));
     this.#newest = { indexBefore, timeMs, partitions };
@@ -346,7 +346,7 @@ export class Planner {
   }
 
   /** Refreshes metadata. Without a quorum no leader can respond, so that time does not count as unresponsiveness. */
-  async #confirm(): Promise<void> {
+  async #refreshMetadata(): Promise<void> {
     await this.#context.metadata.refresh().catch((error) => {
       this.#unresponsiveSinceMs.clear();
       throw error;
@@ -359,7 +359,7 @@ export class Planner {
   }
 
   async #isStillIdle(): Promise<boolean> {
-    await this.#confirm();
+    await this.#refreshMetadata();
     if (!this.#isUnchanged([])) return false;
     const survey = this.#survey();
     await survey.queryFirstPass().finally(survey.close);
@@ -390,7 +390,7 @@ export class Planner {
   }
 
   async #runSurvey(startMs: number): Promise<SurveyResult> {
-    await this.#confirm();
+    await this.#refreshMetadata();
     const snapshot = await this.#log.begin(startMs);
     const survey = this.#survey();
     try {
@@ -413,7 +413,7 @@ export class Planner {
   async #writeRestorePoint(
     { snapshot, partitions: surveyed, ...surveyResult }: SurveyResult,
   ): Promise<void> {
-    const { clock, folder, store, writer } = this.#context;
+    const { clock, prefix, store, writer } = this.#context;
     const { uploader } = this.#parts;
     // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of that second.
     const reportedMs = await this.#bucketMs();
@@ -423,13 +423,13 @@ export class Planner {
     const wasDue = this.#isRestorePointDue;
     // ⛔ M4. Upload everything that the restore point references before writing it.
     const partitions = await this.#upload(surveyed, timeMs);
-    const snapshotName = snapshotObjectName(folder, snapshot.index);
+    const snapshotName = snapshotObjectName(prefix, snapshot.index);
     if (snapshot.object !== null) {
       await uploader.put(snapshotName, snapshot.object, { checksFirst: true });
       snapshot.object = null;
     }
     const tails = this.#uploads.tails.slice(-TAILS_MAX).map((name) =>
-      name.slice(folder.length + 1)
+      name.slice(prefix.length + 1)
     );
     const restorePoint = {
       ...surveyResult,
@@ -439,7 +439,7 @@ export class Planner {
       partitions,
     };
     const isWhole = !partitions.some(({ isUnresponsive }) => isUnresponsive);
-    const name = restorePointObjectName(folder, { ...restorePoint, writer, isWhole });
+    const name = restorePointObjectName(prefix, { ...restorePoint, writer, isWhole });
     if (await this.#isLate(surveyResult)) throw cycleTimeout();
     this.#stop.signal.throwIfAborted();
     await clock.turns.next("background");
@@ -453,12 +453,12 @@ export class Planner {
     if (failure !== null) throw failure;
     snapshot.usedMs = surveyResult.startMs;
     // Keep the tail objects that a repair has added meanwhile.
-    const named = new Set(tails.map((name) => `${folder}/${name}`));
+    const named = new Set(tails.map((name) => `${prefix}/${name}`));
     for (const name of named) this.#verifier.inspector.unlisted.add(name);
     const later = this.#uploads.tails.splice(0).filter((name) => !named.has(name));
     this.#uploads.tails.push(...later);
     if (wasDue && snapshot.budgetBytes > 0) this.#isRestorePointDue = false;
-    await this.#remember(restorePoint);
+    await this.#setNewest(restorePoint);
     this.#verifier.onRestorePoint({
       indexBefore: restorePoint.indexBefore,
       objects: [
@@ -513,7 +513,7 @@ export class Planner {
     const failingSinceMs: FailingSince = new Map(), partitions: RestorePointPartition[] = [];
     let problem: string | undefined;
     await clock.turns.forEach(planned, ({ partition, uploads }) => {
-      const result = this.#conclude(partition, uploads, failingSinceMs);
+      const result = this.#recordResults(partition, uploads, failingSinceMs);
       if (typeof result === "string") problem ??= result;
       else partitions.push(result);
     });
@@ -545,7 +545,7 @@ export class Planner {
   }
 
   /** Records a partition's upload results. Returns its restore point entry, or the reason why the cycle fails. */
-  #conclude(
+  #recordResults(
     partition: Surveyed,
     uploads: readonly Upload[],
     failingSinceMs: FailingSince,

@@ -112,20 +112,20 @@ export async function readRestorePoint(
   return restorePoint;
 }
 
-/** A restore point found by listing a folder. */
+/** A restore point found by listing a prefix. */
 export interface ListedRestorePoint extends RestorePointName {
   /** The object name. */
   readonly name: string;
 }
 
-/** Lists a folder's restore points, oldest first. `day` restricts them to one date, such as `2026-12-22`. */
+/** Lists a prefix's restore points, oldest first. `day` restricts them to one date, such as `2026-12-22`. */
 export async function listRestorePoints(
   store: Pick<ObjectStore, "list">,
-  folder: string,
+  prefix: string,
   day = "",
 ): Promise<ListedRestorePoint[]> {
   const restorePoints: ListedRestorePoint[] = [];
-  for await (const { name } of listObjects(store, `${folder}/restore-points/${day}`)) {
+  for await (const { name } of listObjects(store, `${prefix}/restore-points/${day}`)) {
     const parsed = parseRestorePointName(name);
     if (parsed !== null) restorePoints.push({ ...parsed, name });
   }
@@ -146,9 +146,9 @@ export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
  */
 export async function readStateBefore(
   source: ObjectSource & { clock?: Clock },
-  { folder, restorePoint }: { folder: string; restorePoint: RestorePoint },
+  { prefix, restorePoint }: { prefix: string; restorePoint: RestorePoint },
 ): Promise<MetadataState> {
-  const name = snapshotObjectName(folder, restorePoint.snapshotIndex);
+  const name = snapshotObjectName(prefix, restorePoint.snapshotIndex);
   const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
   const state = source.clock === undefined
     ? decodeSnapshot(reader.rest())

@@ -31,7 +31,7 @@ export function validateRestorePoint(
 ): void {
   if (Math.max(timeMs, startMs) > TIME_MS_MAX) throw invalid("time", Math.max(timeMs, startMs));
   for (const tail of tails) {
-    if (!isObjectName(tail) || parseTailName(`folder/${tail}`) === null) {
+    if (!isObjectName(tail) || parseTailName(`prefix/${tail}`) === null) {
       throw invalid("object name", tail);
     }
   }
@@ -45,19 +45,19 @@ export function validateRestorePoint(
 
 /** @throws {MalformedError} if a name is invalid, or a partition's segments are inconsistent. */
 export function validateMetadataState({ topics }: MetadataState): void {
-  const folders = new Set<string>();
+  const prefixes = new Set<string>();
   for (const { name, partitions } of topics.values()) {
     if (!TOPIC_NAME.test(name)) throw invalid("topic name", name);
     if (partitions.length === 0) throw invalid("number of partitions of the topic", name);
-    for (const partition of partitions) validatePartition(partition, folders);
+    for (const partition of partitions) validatePartition(partition, prefixes);
   }
-  for (const folder of folders) {
-    if (!isObjectName(folder) || folder.includes("/")) throw invalid("folder", folder);
+  for (const prefix of prefixes) {
+    if (!isObjectName(prefix) || prefix.includes("/")) throw invalid("prefix", prefix);
   }
 }
 
-/** Validates a partition, and adds the folders that it references to `folders`. */
-function validatePartition({ name, segments }: PartitionInfo, folders: Set<string>): void {
+/** Validates a partition, and adds the prefixes that it references to `prefixes`. */
+function validatePartition({ name, segments }: PartitionInfo, prefixes: Set<string>): void {
   const open = segments.at(-1);
   if (
     open?.count !== null || !Number.isSafeInteger(open.baseOffset) ||
@@ -71,8 +71,8 @@ function validatePartition({ name, segments }: PartitionInfo, folders: Set<strin
       manifest.segmentCount >= 1 && manifest.segmentCount <= MANIFEST_SEGMENTS_MAX &&
       number + manifest.segmentCount - 1 <= manifest.lastNumber;
     if (manifest !== undefined && !isRange) throw invalid("folded range of the partition", name);
-    if (stored !== null && sha256 === null) throw invalid("folder", stored);
-    if (stored !== null) folders.add(stored);
+    if (stored !== null && sha256 === null) throw invalid("prefix", stored);
+    if (stored !== null) prefixes.add(stored);
     const next = segments[at + 1];
     if (
       next !== undefined &&

@@ -49,7 +49,7 @@ export interface RestorePoint {
   readonly indexAfter: number;
   /** All commands after the snapshot, up to `indexAfter`. */
   readonly commands: IndexedCommand[];
-  /** Tail objects written since the previous restore point, without the folder. Listings may not show them yet. */
+  /** Tail objects written since the previous restore point, without the prefix. Listings may not show them yet. */
   readonly tails: string[];
   /** The partitions as of `indexAfter`, excluding topics that are not backed up. */
   readonly partitions: RestorePointPartition[];

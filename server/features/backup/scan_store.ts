@@ -13,7 +13,7 @@
  */
 
 import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../../world/mod.ts";
-import type { FolderContext } from "./backup_calls.ts";
+import type { PrefixContext } from "./backup_calls.ts";
 
 /** Listing rate limit. Ten million objects take 33 minutes. */
 const OBJECTS_PER_SECOND = 5000;
@@ -29,7 +29,7 @@ const BACKOFF_CYCLES = 1 / 4;
 /** Maximum number of requests in flight. */
 export const SCAN_LIMIT = { concurrency: 8 };
 
-type ScanContext = Pick<FolderContext, "everyMs" | "store"> & { clock: Clock };
+type ScanContext = Pick<PrefixContext, "everyMs" | "store"> & { clock: Clock };
 
 /** The rate limit, the retry budget and the cost of one job. */
 export class ScanStore {

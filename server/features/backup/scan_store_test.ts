@@ -18,7 +18,7 @@ function scanOf(fails: (request: number) => boolean) {
     list: answering(page),
     head: answering(null),
     get: answering({ bytes: new Uint8Array(0), lengthBytes: 0 }),
-    folders: answering([]),
+    prefixes: answering([]),
     nowMs: answering(0),
     put: answering(undefined),
     copy: answering(undefined),

@@ -15,17 +15,17 @@ import { isFolded, type PartitionInfo, type SegmentInfo } from "../../metadata/m
 import { segmentIdOf, segmentNamesFrom, segmentObjectName, topicPrefixOf } from "./names.ts";
 import { SCAN_LIMIT } from "./scan_store.ts";
 
-/** The store and folder to list. */
+/** The store and prefix to list. */
 export interface ListSource {
   readonly store: Pick<ObjectStore, "list">;
-  readonly folder: string;
+  readonly prefix: string;
 }
 
 type Partition = Pick<PartitionInfo, "topicEpoch" | "name" | "segments">;
 
 /** Returns the objects of segments `from` to `last`, by name. The result may include other generations. */
 export async function listEntries(
-  { folder, store }: ListSource,
+  { prefix, store }: ListSource,
   { from, last, partition }: {
     partition: Omit<Partition, "segments">;
     from: number;
@@ -33,10 +33,10 @@ export async function listEntries(
   },
 ): Promise<Map<string, ObjectInfo>> {
   const id = { partition: partition.name, topicEpoch: partition.topicEpoch };
-  const { after, prefix } = segmentNamesFrom(folder, { ...id, segment: from });
-  const end = segmentObjectName(folder, segmentIdOf(partition, last));
+  const { after, partitionPrefix } = segmentNamesFrom(prefix, { ...id, segment: from });
+  const end = segmentObjectName(prefix, segmentIdOf(partition, last));
   const listed = new Map<string, ObjectInfo>();
-  for await (const object of listObjects(store, prefix, after)) {
+  for await (const object of listObjects(store, partitionPrefix, after)) {
     if (object.name <= end) listed.set(object.name, object);
     // Stop here to avoid another request. The segments of a full manifest fill exactly one page.
     if (object.name >= end) break;
@@ -53,12 +53,12 @@ export async function listUnfolded(
   partitions: Iterable<Partition>,
   visit: (object: ObjectInfo) => void,
 ): Promise<void> {
-  const topics = Map.groupBy(partitions, (each) => topicPrefixOf(source.folder, each));
+  const topics = Map.groupBy(partitions, (each) => topicPrefixOf(source.prefix, each));
   const hasRanges = ({ segments }: Partition) => segments.some(isFolded);
   const folded = new Map(topics.entries().filter(([, ofTopic]) => ofTopic.some(hasRanges)));
-  const plain = [...topics.keys()].filter((prefix) => !folded.has(prefix)).sort();
+  const plain = [...topics.keys()].filter((topic) => !folded.has(topic)).sort();
   for (let after = plain[0]; after !== undefined;) {
-    const objects = listObjects(source.store, `${source.folder}/segments/`, after);
+    const objects = listObjects(source.store, `${source.prefix}/segments/`, after);
     after = undefined;
     let skipped = 0;
     for await (const object of objects) {
@@ -67,7 +67,7 @@ export async function listUnfolded(
       if (skipped === 0 && !folded.has(topic)) visit(object);
       // Skip ahead, because a deleted or excluded topic may also have millions of objects.
       else if (folded.has(topic) || skipped >= PAGE_OBJECTS_MAX) {
-        after = plain.find((prefix) => prefix > object.name);
+        after = plain.find((next) => next > object.name);
         break;
       }
     }

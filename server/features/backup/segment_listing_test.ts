@@ -23,7 +23,7 @@ Deno.test("listUnfolded() skips the objects of other topics, which may be millio
   };
   const { partitions } = stateAfter(wanted.map((topic) => creation([1], { topic })));
   const visited: string[] = [];
-  const source = { store: { list }, folder: "cluster" };
+  const source = { store: { list }, prefix: "cluster" };
   await listUnfolded(source, partitions.values(), ({ name }) => visited.push(name));
   const expected = wanted.flatMap((topic) => namesOf(topic, counts[topic]));
   assert.ok(visited.join() === expected.join(), `${visited.length} objects were visited`);
@@ -38,6 +38,6 @@ Deno.test("listEntries() needs one request for the segments of a full manifest",
   const pages = [{ objects, hasMore: true }];
   const store = { list: () => Promise.resolve(pages.pop() ?? assert.fail("a second request")) };
   const span = { partition, from: 1, last: partition.segments.at(-2)! };
-  const listed = await listEntries({ store, folder: "cluster" }, span);
+  const listed = await listEntries({ store, prefix: "cluster" }, span);
   assert.equal(listed.size, PAGE_OBJECTS_MAX);
 });

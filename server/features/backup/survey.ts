@@ -96,12 +96,12 @@ export class Survey {
    * 3. `$offsets` is surveyed. After a restore, the order counts as processed, but its invoice is missing.
    */
   async querySecondPass(): Promise<void> {
-    await this.#confirm();
+    await this.#refreshMetadata();
     const cursors = this.partitions.get(INTERNAL_OFFSETS_TOPIC);
     if (cursors !== undefined) {
       await this.#runPass([cursors], "second", LATER_STEP_MS);
       cursors.first = cursors.second;
-      await this.#confirm();
+      await this.#refreshMetadata();
     }
     const others = [...this.partitions.values()].filter(({ info }) =>
       info.name !== INTERNAL_OFFSETS_TOPIC
@@ -143,15 +143,15 @@ export class Survey {
     for (const change of this.#failure === null ? applied!.changes : []) {
       if (change.kind !== "partition") continue;
       const info = this.#context.metadata.state.partitions.get(change.partition);
-      const known = this.partitions.get(change.partition);
+      const surveyed = this.partitions.get(change.partition);
       if (info === undefined) this.partitions.delete(change.partition);
-      else if (known === undefined) this.#add(info);
-      else if (known.segments.at(-1) !== openSegmentOf(info)) {
+      else if (surveyed === undefined) this.#add(info);
+      else if (surveyed.segments.at(-1) !== openSegmentOf(info)) {
         // The leader may have reported records that the sealed segment has lost.
-        if (known.segments.at(-1)!.mayHaveLost) {
+        if (surveyed.segments.at(-1)!.mayHaveLost) {
           this.#failure = `${info.name} may have lost messages`;
         }
-        known.segments.push(openSegmentOf(info));
+        surveyed.segments.push(openSegmentOf(info));
       }
     }
   }
@@ -160,7 +160,7 @@ export class Survey {
    * Refreshes metadata. ⛔ M2. Otherwise a deposed leader could report end offset 900 after its successor has
    * acknowledged offset 950.
    */
-  #confirm(): Promise<void> {
+  #refreshMetadata(): Promise<void> {
     return this.#context.metadata.refresh();
   }
 
@@ -196,7 +196,7 @@ export class Survey {
         );
       }
       await sleep(clock, Math.min(BACKOFF.delayMs(failures, random), silentMs / 4), this.#signal);
-      await this.#confirm();
+      await this.#refreshMetadata();
     }
   }
 

@@ -30,7 +30,7 @@ import {
   type SegmentInfo,
 } from "../../metadata/mod.ts";
 import { segmentWith } from "../../replication/mod.ts";
-import type { FolderContext, LogEnd } from "./backup_calls.ts";
+import type { LogEnd, PrefixContext } from "./backup_calls.ts";
 import type { Claims } from "./claims.ts";
 import { type Chunk, chunkIdOf, readSegmentIndex, readTailIndex } from "./data_object.ts";
 import { Deletions } from "./deletions.ts";
@@ -88,7 +88,7 @@ export interface SweepParts {
 export class Sweeper {
   /** The error of the last sweep, or `null` if it succeeded. */
   error: string | null = null;
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   readonly #parts: SweepParts;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
@@ -101,7 +101,7 @@ export class Sweeper {
   /** Cached lengths of generation 0 segment objects, by name. −1 if the object is unreadable. */
   readonly #lengths: Map<string, Promise<number>> = new Map();
 
-  constructor(context: FolderContext, parts: SweepParts) {
+  constructor(context: PrefixContext, parts: SweepParts) {
     this.#scan = new ScanStore(context, parts.signal);
     this.#context = { ...context, store: this.#scan.store };
     this.#parts = parts;
@@ -146,9 +146,9 @@ export class Sweeper {
 
   /** Sweeps if the bucket's marker shows that a sweep is due. Returns the delay until the next, or `null` to retry. */
   async #sweepIfDue(): Promise<number | null> {
-    const { folder, store, sweepEveryMs } = this.#context;
+    const { prefix, store, sweepEveryMs } = this.#context;
     const nowMs = await this.#parts.nowMs();
-    const marks = await Array.fromAsync(listObjects(store, `${folder}/sweeps/`));
+    const marks = await Array.fromAsync(listObjects(store, `${prefix}/sweeps/`));
     const sinceMs = nowMs - timeInName(marks.at(-1)?.name ?? "");
     const isForced = this.#parts.sweepsAtOnce && !this.#hasSwept;
     if (!isForced && sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
@@ -162,18 +162,18 @@ export class Sweeper {
     // Do this last, because it needs free space in the bucket.
     const isReduced = oldest === null || await this.#reduceTails(oldest);
     if (!isRewritten || !isReduced) return null;
-    const mark = sweepObjectName(folder, nowMs);
+    const mark = sweepObjectName(prefix, nowMs);
     await store.put(mark, new Uint8Array(0));
     for (const { name } of mayDelete ? marks : []) if (name !== mark) await store.delete(name);
     return sweepEveryMs;
   }
 
-  /** Whether the bucket allows deletes. The guard warns if not. @throws if the folder belongs to another cluster. */
+  /** Whether the bucket allows deletes. The guard warns if not. @throws if the prefix belongs to another cluster. */
   async #mayDelete(): Promise<boolean> {
-    const { folder, store } = this.#context;
+    const { prefix, store } = this.#context;
     // ⛔ Rule 12. An object that has expired for this cluster may be the only copy of another cluster's segment.
-    await this.#parts.claims.requireFolderOwnership();
-    return await store.delete(sweepObjectName(folder, 0)).then(() => true, (error) => {
+    await this.#parts.claims.requirePrefixOwnership();
+    return await store.delete(sweepObjectName(prefix, 0)).then(() => true, (error) => {
       if (isObjectStoreError(error, "denied")) return false;
       throw error;
     });
@@ -247,8 +247,8 @@ export class Sweeper {
    * a cycle in progress could have older metadata.
    */
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
-    const { folder, keepMs, cycleMsMax, store } = this.#context;
-    const restorePoints = await listRestorePoints(store, folder);
+    const { prefix, keepMs, cycleMsMax, store } = this.#context;
+    const restorePoints = await listRestorePoints(store, prefix);
     // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use of that cycle's
     // snapshot was also after the limit.
     const limitMs = nowMs - Math.max(keepMs, cycleMsMax) - cycleMsMax;
@@ -263,13 +263,13 @@ export class Sweeper {
     const expired = restorePoints.filter((restorePoint, at) => !isOffered(restorePoint, at));
     await this.#runConcurrently(expired, ({ name }) => this.#deletions.add(name));
     const snapshotIndex = offered.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
-    const kept = snapshotObjectName(folder, snapshotIndex);
+    const kept = snapshotObjectName(prefix, snapshotIndex);
     await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
     // ⛔ M5. Order by Raft index, not by time, because two planners may overlap. Skip unreadable restore points.
     for (const { name } of offered.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
       const state = await unlessUnusable(
         readRestorePoint(this.#context, name).then((restorePoint) =>
-          readStateBefore(this.#context, { folder, restorePoint })
+          readStateBefore(this.#context, { prefix, restorePoint })
         ),
       );
       if (state !== null) return new FoldedLogs(this.#context, state);
@@ -359,7 +359,7 @@ export class Sweeper {
 
   /** Returns the length of the chunk's segment object. ⛔ M6. Only generation 0 contains the chunk's records. */
   #lengthOf(chunk: Chunk): Promise<number> {
-    const name = segmentObjectName(this.#context.folder, { ...chunk, generation: 0 });
+    const name = segmentObjectName(this.#context.prefix, { ...chunk, generation: 0 });
     if (this.#lengths.size >= LENGTHS_MAX) this.#lengths.clear();
     return this.#lengths.getOrInsertComputed(name, async () => {
       const index = await unlessUnusable(readSegmentIndex(this.#context, { name, sha256: null }));
@@ -376,10 +376,10 @@ export class Sweeper {
     return info !== undefined && openSegmentOf(info).number === segment;
   }
 
-  /** Visits the objects under a prefix. ⛔ Rule 8. It lists only the cluster's own folder. */
-  #forEach(prefix: string, visit: (object: ObjectInfo) => Promise<void> | void): Promise<void> {
-    const { folder, store } = this.#context;
-    return this.#runConcurrently(listObjects(store, `${folder}/${prefix}`), visit);
+  /** Visits the objects under `path`. ⛔ Rule 8. It lists only the cluster's own prefix. */
+  #forEach(path: string, visit: (object: ObjectInfo) => Promise<void> | void): Promise<void> {
+    const { prefix, store } = this.#context;
+    return this.#runConcurrently(listObjects(store, `${prefix}/${path}`), visit);
   }
 
   /** Visits items concurrently until the first failure. ⛔ It flushes all deletes, because later steps rely on them. */

@@ -1,6 +1,6 @@
 /**
  * The background jobs of tiered storage. Each partition leader offloads the segments that exceed local retention, and
- * runs the passes of `folding.ts`. After a restore, the Raft leader copies the old cluster's objects to the new folder.
+ * runs the passes of `folding.ts`. After a restore, the Raft leader copies the old cluster's objects to the new prefix.
  * Rehydration is part of repair (`cluster/repair`).
  *
  * Rule 12 is defined in docs/internals/backup.md. Rule F6 is defined in docs/internals/tiered-storage.md.
@@ -11,7 +11,7 @@
 import { isObjectStoreError } from "../../../world/mod.ts";
 import { type BackgroundJob, forEachConcurrently, segmentSubject } from "../../common/mod.ts";
 import {
-  backupFolderOf,
+  backupPrefixOf,
   type FoldedRange,
   isFolded,
   isOffloaded,
@@ -42,7 +42,7 @@ const BACKOFF_FAILURES_MAX = 8;
 const CHECK_AGE_MS_MAX = 30_000;
 
 /** The command that marks a segment as not uploaded, so that the backup replaces its missing or unreadable object. */
-const MISSING = { kind: "storeSegments", folder: null } as const;
+const MISSING = { kind: "storeSegments", prefix: null } as const;
 
 /** A periodic job that finds due segments and processes them. */
 interface Pass {
@@ -55,8 +55,8 @@ interface Pass {
 export class Tiers {
   readonly #context: BackupContext;
   readonly #passes: readonly Pass[];
-  /** The folder known to contain all objects. Only a restore or a move invalidates that, and both change the folder. */
-  #completeFolder: string | null = null;
+  /** The prefix known to contain all objects. Only a restore or a move invalidates that, and both change the prefix. */
+  #completePrefix: string | null = null;
   /**
    * Progress of each range being copied, by manifest name: the number of the first uncopied segment. There is no entry
    * until the manifest copy has been attempted.
@@ -74,16 +74,16 @@ export class Tiers {
       work: (due: Due) => this.#offload(due),
     }, {
       name: "restored-object-copy",
-      impact: "objects remain in the folder from which the cluster was restored",
-      find: () => this.#findInOtherFolders(),
+      impact: "objects remain under the prefix from which the cluster was restored",
+      find: () => this.#findInOtherPrefixes(),
       work: (due: Due, job: BackgroundJob) => this.#copy(due, job),
     }, {
       name: "fold",
       impact: "offloaded segments are not folded into manifests, so metadata keeps growing",
-      find: () => folding.findFoldable(this.#folder),
+      find: () => folding.findFoldable(this.#prefix),
       work: async (due: Due) => {
-        this.#requireOwnSharedFolder();
-        await folding.fold(due, this.#folder);
+        this.#requireOwnSharedPrefix();
+        await folding.fold(due, this.#prefix);
       },
     }, {
       name: "unfold",
@@ -153,7 +153,7 @@ export class Tiers {
       const first = firstRetainedLocally(partition, view);
       for (const segment of partition.segments) {
         if (segment.number >= first) break;
-        const mayGo = segment.stored === this.#folder && !isPinned(partition, segment);
+        const mayGo = segment.stored === this.#prefix && !isPinned(partition, segment);
         if (mayGo && !isOffloaded(segment)) found.push({ partition, segment });
       }
     });
@@ -167,12 +167,12 @@ export class Tiers {
    * 3. In June, local retention expires, and the last replicas would be deleted.
    */
   async #offload(due: Due): Promise<void> {
-    const { clock, logger, metadata } = this.#context, folder = this.#folder;
+    const { clock, logger, metadata } = this.#context, prefix = this.#prefix;
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
-    if (isOffloaded(segment) || segment.stored !== folder || metadata.state.isGone(target)) return;
-    this.#requireOwnSharedFolder();
-    const name = segmentObjectName(folder, segmentIdOf(partition, segment));
+    if (isOffloaded(segment) || segment.stored !== prefix || metadata.state.isGone(target)) return;
+    this.#requireOwnSharedPrefix();
+    const name = segmentObjectName(prefix, segmentIdOf(partition, segment));
     const { sha256 } = segment;
     const { digest } = await checkedIndexOf(this.#context, { name, sha256 }).catch(
       async (error) => {
@@ -189,16 +189,16 @@ export class Tiers {
         `the bucket responded too slowly to verify the object (over ${CHECK_AGE_MS_MAX} ms)`,
       );
     }
-    await this.#propose({ kind: "offloadSegments", folder }, due);
+    await this.#propose({ kind: "offloadSegments", prefix }, due);
     logger.log("debug", "offloaded a segment", { ...target });
   }
 
-  /** Throws unless all nodes share the bucket and own its folder. Call it before an object becomes the only copy. */
-  #requireOwnSharedFolder(): void {
+  /** Throws unless all nodes share the bucket and own its prefix. Call it before an object becomes the only copy. */
+  #requireOwnSharedPrefix(): void {
     const { metadata, sharingProblem } = this.#context;
-    // ⛔ Rule 12. During a conflict, the other cluster may delete objects until its next cycle finds the folder closed.
+    // ⛔ Rule 12. During a conflict, the other cluster may delete objects until it finds the prefix closed.
     if (metadata.state.backup.conflict !== null) {
-      throw new Error("the backup has stopped because another cluster uses its folder");
+      throw new Error("the backup has stopped because another cluster uses its prefix");
     }
     const problem = sharingProblem();
     if (problem !== null) throw new Error(problem);
@@ -225,18 +225,18 @@ export class Tiers {
     }
   }
 
-  get #folder(): string {
-    return backupFolderOf(this.#context.metadata.state, this.#context.clusterId);
+  get #prefix(): string {
+    return backupPrefixOf(this.#context.metadata.state, this.#context.clusterId);
   }
 
-  /** Returns the segments whose objects are in a previous folder, after a restore or a move of the backup. */
-  async #findInOtherFolders(): Promise<Due[]> {
+  /** Returns the segments whose objects are under a previous prefix, after a restore or a move of the backup. */
+  async #findInOtherPrefixes(): Promise<Due[]> {
     const { clock, isRaftLeader, metadata } = this.#context;
-    if (this.#completeFolder === this.#folder || !isRaftLeader()) return [];
+    if (this.#completePrefix === this.#prefix || !isRaftLeader()) return [];
     // A new Raft leader may not have applied the whole log yet.
     const isFresh = await metadata.refresh().then(() => true, () => false);
     if (!isFresh) return [];
-    const own = this.#folder;
+    const own = this.#prefix;
     const found: Due[] = [];
     await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
       for (const segment of partition.segments) {
@@ -244,7 +244,7 @@ export class Tiers {
       }
     });
     if (found.length === 0) {
-      this.#completeFolder = own;
+      this.#completePrefix = own;
       this.#copiedBefore.clear();
     }
     // Copy the manifests first. Segments take days, and a running old cluster deletes the manifests that it replaces.
@@ -256,11 +256,11 @@ export class Tiers {
     return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
   }
 
-  /** Copies an object to the current folder. ⛔ The copy is verified, because the old folder may then be deleted. */
+  /** Copies an object to the current prefix. ⛔ The copy is verified, because the old prefix may then be deleted. */
   async #copy(due: Due, job: BackgroundJob): Promise<void> {
-    const { isRaftLeader, metadata } = this.#context, own = this.#folder;
-    const { partition, segment } = due, { stored: folder } = segment;
-    if (!isRaftLeader() || folder === null || folder === own) return;
+    const { isRaftLeader, metadata } = this.#context, own = this.#prefix;
+    const { partition, segment } = due, { stored: prefix } = segment;
+    if (!isRaftLeader() || prefix === null || prefix === own) return;
     if (isFolded(segment)) return await this.#copyRange({ partition, range: segment, own }, job);
     if (metadata.state.isGone(segmentIdOf(partition, segment))) return;
     try {
@@ -269,10 +269,10 @@ export class Tiers {
       if (!needsUpload(error) || isOffloaded(segment)) throw error;
       return await this.#propose(MISSING, due);
     }
-    await this.#propose({ kind: "storeSegments", folder: own }, due);
+    await this.#propose({ kind: "storeSegments", prefix: own }, due);
   }
 
-  /** ⛔ F6. Metadata switches to the new folder only after the manifest and all its segments have been copied. */
+  /** ⛔ F6. Metadata switches to the new prefix only after the manifest and all its segments have been copied. */
   async #copyRange(
     { own, ...folded }: { partition: PartitionInfo; range: FoldedRange; own: string },
     job: BackgroundJob,
@@ -290,7 +290,7 @@ export class Tiers {
     for (const segment of (await readRange(this.#context, folded, own)).all()) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
-      // Continue after a lost object, so that the other objects are still copied before the old folder is deleted.
+      // Continue after a lost object, so that the other objects are still copied before the old prefix is deleted.
       await this.#copySegment({ partition, segment }, own).catch((error) => {
         if (!isUnusable(error)) throw error;
         failures.push(error);
@@ -301,7 +301,7 @@ export class Tiers {
     if (failures.length > 0) throw failures[0];
     // Identify the range by its last segment, because retention may have deleted the first ones.
     const segment = { ...range, number: range.manifest.lastNumber };
-    await this.#propose({ kind: "storeSegments", folder: own }, { partition, segment });
+    await this.#propose({ kind: "storeSegments", prefix: own }, { partition, segment });
     this.#copiedBefore.delete(name);
   }
 
@@ -314,7 +314,7 @@ export class Tiers {
   }
 
   #propose(
-    command: typeof MISSING | { kind: "offloadSegments" | "storeSegments"; folder: string },
+    command: typeof MISSING | { kind: "offloadSegments" | "storeSegments"; prefix: string },
     { partition, segment: { generation, number, sha256 } }: Due,
   ): Promise<void> {
     const segments = [{ partition: partition.name, segment: number, generation, sha256 }];

@@ -89,11 +89,11 @@ export class Uploader {
     await this.#putOnce(name, write, options);
   }
 
-  #nameOf({ folder, object, ranges }: UploadJob): string {
+  #nameOf({ prefix, object, ranges }: UploadJob): string {
     const { writer } = this.#context;
-    if (object.kind === "segment") return segmentObjectName(folder, object.header);
-    if (object.kind === "piece") return chunkObjectName(folder, ranges[0]!);
-    return sharedTailName(folder, { ...object, writer, sequence: ++this.#sequence });
+    if (object.kind === "segment") return segmentObjectName(prefix, object.header);
+    if (object.kind === "piece") return chunkObjectName(prefix, ranges[0]!);
+    return sharedTailName(prefix, { ...object, writer, sequence: ++this.#sequence });
   }
 
   async #upload(name: string, job: UploadJob, attempt: Attempt): Promise<UploadResult> {
@@ -147,7 +147,7 @@ export class Uploader {
     }
     const expected = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
     if (isSameObject(found, expected)) return expected;
-    const context = { ...this.#context, folder: name.slice(0, name.indexOf("/")) };
+    const context = { ...this.#context, prefix: name.slice(0, name.indexOf("/")) };
     throw await reportConflict(context, `${name} differs from this cluster's data`);
   }
 

@@ -17,8 +17,8 @@ import {
   topicOfPartition,
 } from "../../metadata/mod.ts";
 import {
-  type FolderContext,
   type LogRange,
+  type PrefixContext,
   RANGE_COST_BYTES,
   type UploadJob,
   type UploadResult,
@@ -111,7 +111,7 @@ interface Purpose {
 export class Uploads {
   /** The tail objects written so far. The planner removes those that it has referenced. */
   readonly tails: string[] = [];
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   readonly #signal: AbortSignal;
   readonly #claims: Claims;
   /** The SHA-256 of each uploaded segment that is not recorded in metadata yet. */
@@ -123,7 +123,7 @@ export class Uploads {
   #unrecorded: Upload[] = [];
   #recordedMs = 0;
 
-  constructor(context: FolderContext, { claims, signal }: { claims: Claims; signal: AbortSignal }) {
+  constructor(context: PrefixContext, { claims, signal }: { claims: Claims; signal: AbortSignal }) {
     this.#claims = claims;
     this.#context = context;
     this.#signal = signal;
@@ -186,7 +186,7 @@ export class Uploads {
 
   /** Runs one pass. @throws {UploadError} if uploads have failed and none has succeeded. */
   async #storeDue(): Promise<void> {
-    const { clock, everyMs, folder, metadata } = this.#context;
+    const { clock, everyMs, prefix, metadata } = this.#context;
     const uploads: Upload[] = [];
     await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
       for (const segment of isBackedUp(partition.topic) ? partition.segments : []) {
@@ -205,7 +205,7 @@ export class Uploads {
     await this.#record();
     const failed = due.filter(({ isDone }) => !isDone);
     this.#lost = failed.filter((upload) => this.isLost(upload))
-      .map(({ range }) => segmentObjectName(folder, range));
+      .map(({ range }) => segmentObjectName(prefix, range));
     // Record rejected uploads first, because a status report shows the first failure.
     const rejected = failed.filter(({ error }) => error !== null);
     for (const { error, range } of rejected) this.#job.failed(error, segmentSubject(range));
@@ -361,7 +361,7 @@ export class Uploads {
 
   /** Records the uploaded segments in metadata. After a failure, the next pass finds them again. */
   async #record(): Promise<void> {
-    const { clock, folder, metadata } = this.#context;
+    const { clock, prefix, metadata } = this.#context;
     const uploads = this.#unrecorded;
     this.#unrecorded = [];
     this.#recordedMs = clock.nowMs();
@@ -371,7 +371,7 @@ export class Uploads {
       sha256: this.#uploaded.get(segment) ?? null,
     }));
     try {
-      await metadata.propose({ kind: "storeSegments", folder, segments });
+      await metadata.propose({ kind: "storeSegments", prefix, segments });
       this.#job.forget(RECORDING);
     } catch (error) {
       this.#job.failed(error, RECORDING);
@@ -383,13 +383,13 @@ export class Uploads {
   async #send(
     node: number,
     group: readonly Upload[],
-    job: Omit<UploadJob, "folder" | "ranges">,
+    job: Omit<UploadJob, "prefix" | "ranges">,
   ): Promise<UploadResult> {
-    const { call, folder, silentMs } = this.#context;
+    const { call, prefix, silentMs } = this.#context;
     const timeoutMs = Math.max(silentMs, REQUEST_TIMEOUT_MS) +
       Math.ceil(costOf(group) / SLOWEST_BYTES_PER_MS);
     const ranges = group.map(({ range }) => range);
-    const result = await call(node, "upload", { ...job, folder, ranges }, timeoutMs);
+    const result = await call(node, "upload", { ...job, prefix, ranges }, timeoutMs);
     for (const { isCorrupt, range, reason } of result.failures) {
       group[range]!.tried.set(node, isCorrupt);
       group[range]!.reason = reason;

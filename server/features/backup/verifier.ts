@@ -12,7 +12,7 @@
  */
 
 import type { BackgroundJob } from "../../common/mod.ts";
-import type { FolderContext } from "./backup_calls.ts";
+import type { PrefixContext } from "./backup_calls.ts";
 import { historyOf } from "./claims.ts";
 import { type Findings, Inspector, type VerificationTarget } from "./inspection.ts";
 import { segmentObjectName } from "./names.ts";
@@ -45,7 +45,7 @@ export class Verifier {
   /** Local start time of the last verification that found no corruption, or `null` if there was none. */
   verifiedMs: number | null = null;
   readonly inspector: Inspector;
-  readonly #context: FolderContext;
+  readonly #context: PrefixContext;
   readonly #parts: VerifierParts;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
@@ -55,7 +55,7 @@ export class Verifier {
   #repairs = 0;
   #dueMs = -Infinity;
 
-  constructor(context: FolderContext, parts: VerifierParts) {
+  constructor(context: PrefixContext, parts: VerifierParts) {
     this.#context = context;
     this.#parts = parts;
     this.#scan = new ScanStore(context, parts.signal, () => this.#job.progressed());
@@ -108,10 +108,10 @@ export class Verifier {
   }
 
   async #verify(point: VerificationTarget): Promise<void> {
-    const { clock, folder, logger } = this.#context, beganMs = clock.nowMs();
+    const { clock, prefix, logger } = this.#context, beganMs = clock.nowMs();
     let findings = await this.inspector.inspect(point);
-    if (corruptionText(findings, folder) !== null) findings = await this.inspector.inspect(point);
-    const damage = corruptionText(findings, folder),
+    if (corruptionText(findings, prefix) !== null) findings = await this.inspector.inspect(point);
+    const damage = corruptionText(findings, prefix),
       missing = findings.missing.slice(0, MISSING_MAX);
     const before = historyOf(this.#context);
     if (missing.some((name) => !before.missing.includes(name))) {
@@ -136,17 +136,17 @@ export class Verifier {
     damage: string,
     missing = historyOf(this.#context).missing,
   ): Promise<void> {
-    const { logger, machine } = this.#context, known = historyOf(this.#context).damage;
+    const { logger, machine } = this.#context, recorded = historyOf(this.#context).damage;
     this.#indexMin = machine.index;
-    if (known === null) {
+    if (recorded === null) {
       logger.log("warn", "the latest restore point is not restorable", { damage });
     }
     await this.#record(damage, missing);
   }
 
   async #record(damage: string | null, missing: readonly string[]): Promise<void> {
-    const known = historyOf(this.#context), { suffix } = known;
-    if (known.damage === damage && known.missing.join() === missing.join()) return;
+    const recorded = historyOf(this.#context), { suffix } = recorded;
+    if (recorded.damage === damage && recorded.missing.join() === missing.join()) return;
     const command = {
       kind: "reportBackupCorruption" as const,
       suffix,
@@ -164,7 +164,7 @@ export class Verifier {
         ...id,
         sha256: null,
       }));
-      await metadata.propose({ kind: "storeSegments", folder: null, segments });
+      await metadata.propose({ kind: "storeSegments", prefix: null, segments });
     }
     if (gaps.length === 0) return;
     await uploads.run(gaps, { kind: "minutes", timeMs: await nowMs(), spreadMs: everyMs / 2 });
@@ -181,7 +181,7 @@ export class Verifier {
 /** Describes the findings that can be repaired from local replicas. Returns `null` if there are none. */
 function corruptionText(
   { gaps, objects, replaced, stored }: Findings,
-  folder: string,
+  prefix: string,
 ): string | null {
   if (replaced.length > 0) {
     return `${replaced[0]} was replaced: delete it, and it will be uploaded again`;
@@ -189,7 +189,7 @@ function corruptionText(
   const count = objects.length + stored.length + gaps.length;
   if (count === 0) return null;
   const range = gaps[0]?.range;
-  const first = objects[0] ?? (stored[0] && segmentObjectName(folder, stored[0])) ??
+  const first = objects[0] ?? (stored[0] && segmentObjectName(prefix, stored[0])) ??
     `records of segment ${range!.segment} of ${range!.partition}`;
   return `missing from the bucket: ${first}${count > 1 ? `, and ${count - 1} more` : ""}`;
 }

@@ -130,7 +130,7 @@ export class Compactor {
     this.#timer = clock.after(delayMs, async () => {
       this.#checkAtMs = Infinity;
       await this.#job.track(this.#check());
-      if (!this.#isWorking) this.#work();
+      if (!this.#isWorking) this.#compactDue();
       this.#checkIn(config.monitorCheckMs);
     });
   }
@@ -221,7 +221,7 @@ export class Compactor {
       metadata.state.nodes.get(rewrite.node)?.nodeEpoch === rewrite.nodeEpoch;
   }
 
-  async #work(): Promise<void> {
+  async #compactDue(): Promise<void> {
     const { bytesPerSecond, config, routes } = this.#parts;
     if (bytesPerSecond === 0) return;
     const backoff = { stepMs: config.monitorCheckMs, doublingsMax: BACKOFF_FAILURES_MAX };

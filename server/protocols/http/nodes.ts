@@ -148,14 +148,14 @@ export const SecretRotation = z.object({
 /** See {@link SecretRotation}. */
 export type SecretRotation = z.infer<typeof SecretRotation>;
 
-/** The result of `POST /v1/backup/folders`. */
-export const BackupFolder = z.object({
-  folder: z.string().describe("The bucket prefix that the backup is now written to"),
-  previousFolder: z.string().describe("The old prefix. Keep it while `GET /v1/cluster` lists it"),
-}).openapi("BackupFolder");
+/** The result of `POST /v1/backup/prefixes`. */
+export const BackupPrefix = z.object({
+  prefix: z.string().describe("The bucket prefix that the backup is now written to"),
+  previousPrefix: z.string().describe("The old prefix. Keep it while `GET /v1/cluster` lists it"),
+}).openapi("BackupPrefix");
 
-/** See {@link BackupFolder}. */
-export type BackupFolder = z.infer<typeof BackupFolder>;
+/** See {@link BackupPrefix}. */
+export type BackupPrefix = z.infer<typeof BackupPrefix>;
 
 /** The node and cluster routes. */
 export const NODE_ROUTES: readonly Route[] = [
@@ -218,11 +218,11 @@ export const NODE_ROUTES: readonly Route[] = [
     response: jsonOf(SecretRotation, "The secret was rotated"),
   }, ({ broker }) => broker.rotateSecret()),
 
-  route("POST /v1/backup/folders", {
+  route("POST /v1/backup/prefixes", {
     summary: "Move the backup to a new prefix",
     description: "Use it if a clone of this cluster writes to the same backup. " +
       "This cluster stops writing to the old prefix, and copies its segments to the new one.",
-    response: jsonOf(BackupFolder, "The move has started", 202),
+    response: jsonOf(BackupPrefix, "The move has started", 202),
   }, ({ broker }) => broker.moveBackup()),
 ];
 

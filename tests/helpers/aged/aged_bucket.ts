@@ -123,10 +123,10 @@ export class AgedBucket implements ObjectStore {
     return Promise.resolve({ objects: objects.slice(0, PAGE_OBJECTS_MAX), hasMore });
   }
 
-  folders(folder: string): Promise<string[]> {
+  prefixes(prefix: string): Promise<string[]> {
     const paths = [...this.#written.keys(), ...this.#directories.map(({ prefix }) => prefix)];
-    const names = paths.filter((path) => path.startsWith(folder))
-      .flatMap((path) => path.slice(folder.length).split("/").slice(0, -1).slice(0, 1));
+    const names = paths.filter((path) => path.startsWith(prefix))
+      .flatMap((path) => path.slice(prefix.length).split("/").slice(0, -1).slice(0, 1));
     return Promise.resolve([...new Set(names)].sort());
   }
 

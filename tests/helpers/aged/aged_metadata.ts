@@ -78,7 +78,7 @@ export function agedMetadata(options: AgedOptions): Aged {
   for (let at = 0; at < foldedCount; at += MANIFEST_SEGMENTS_MAX) {
     const run = segments.slice(at, Math.min(foldedCount, at + MANIFEST_SEGMENTS_MAX));
     const sequence = manifests.push(encodeManifest(run)), sha256 = sha256Of(manifests.at(-1)!);
-    const object = { folder: clusterId, sha256, sequence, lastNumber: run.at(-1)!.number };
+    const object = { prefix: clusterId, sha256, sequence, lastNumber: run.at(-1)!.number };
     entries.push(foldedRange(summaryOf(run), object));
   }
   entries.push(...segments.slice(foldedCount));

@@ -27,7 +27,7 @@ Deno.test("agedMetadata() has folded segments that can be read and listed", asyn
   const names = await Array.fromAsync(listObjects(store, "c/segments/"), ({ name }) => name);
   assert.deepEqual([names.length, names], [3 * 1505, names.toSorted()]);
   const span = { partition, from: range.number, last: known };
-  assert.equal((await listEntries({ store, folder: "c" }, span)).size, 201);
+  assert.equal((await listEntries({ store, prefix: "c" }, span)).size, 201);
   await store.deleteMany([names[1]!]);
   assert.deepEqual(
     (await store.list("c/segments/", { after: names[0]! })).objects[0]!.name,
@@ -42,7 +42,7 @@ Deno.test("listUnfolded() skips folded ranges, and finds the topics before and a
     state.apply(sealing(1, 1, { partition: topic }), []);
     await store.put(`c/segments/${topic}~1/0/0000000001-0-0`, new Uint8Array(1));
   }
-  await listUnfolded({ store, folder: "c" }, state.partitions.values(), ({ name }) => {
+  await listUnfolded({ store, prefix: "c" }, state.partitions.values(), ({ name }) => {
     found.push(parseSegmentObjectName(name)!.partition);
   });
   assert.deepEqual([found.length, found.slice(0, 2)], [2 + 3 * 3, ["a", "z"]]);

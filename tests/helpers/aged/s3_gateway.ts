@@ -66,7 +66,7 @@ async function responseForBucket(
   const listing = (parts: string[]) =>
     new Response(`<ListBucketResult>${parts.join("")}</ListBucketResult>`);
   if (query.has("delimiter")) {
-    const names = await store.folders(prefix);
+    const names = await store.prefixes(prefix);
     return listing(
       names.map((name) => `<CommonPrefixes><Prefix>${prefix}${name}/</Prefix></CommonPrefixes>`),
     );

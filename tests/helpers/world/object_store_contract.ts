@@ -124,7 +124,7 @@ export async function checkObjectStore(
     });
     await assert.rejects(store.get("c/d/one", { last: 1 }), { kind: "missing" });
     await assert.rejects(store.copy("c/d/one", "c/two"), { kind: "missing" });
-    assert.deepEqual([await names("c/"), await store.folders("c/")], [[], []]);
+    assert.deepEqual([await names("c/"), await store.prefixes("c/")], [[], []]);
   });
 
   await t.step(
@@ -175,8 +175,8 @@ export async function checkObjectStore(
     assert.deepEqual(await names("g/a"), all.slice(0, 4));
     assert.deepEqual(await names("g/", "g/a/1"), all.slice(2));
     assert.deepEqual(await names("g/", "g/a/2"), all.slice(2));
-    assert.deepEqual(await store.folders("g/"), ["a", "b"]);
-    assert.ok((await store.folders("")).includes("g"));
+    assert.deepEqual(await store.prefixes("g/"), ["a", "b"]);
+    assert.ok((await store.prefixes("")).includes("g"));
   });
 
   if (has.hasManyObjects === false) return;

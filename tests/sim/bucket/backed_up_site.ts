@@ -59,7 +59,7 @@ export class BackedUpSite extends Site {
   readonly #onLine: SiteOptions["onLine"];
   /** Past content by object name. */
   readonly #contents: Map<string, Uint8Array> = new Map();
-  #folder = "";
+  #prefix = "";
 
   constructor(options: SiteOptions) {
     super({
@@ -75,14 +75,14 @@ export class BackedUpSite extends Site {
   }
 
   /** The backup's prefix in the bucket. */
-  get folder(): string {
-    return this.#folder;
+  get prefix(): string {
+    return this.#prefix;
   }
 
   /** Starts the initial nodes, and creates the topics and the queue for the clients. */
   async begin(topics: Topics): Promise<void> {
     await this.start(this.shape.nodes - this.shape.lateNodes);
-    this.#folder = this.broker.describeCluster(0).clusterId;
+    this.#prefix = this.broker.describeCluster(0).clusterId;
     await this.settle("topics are created", this.clients.register(topics));
   }
 
@@ -102,10 +102,10 @@ export class BackedUpSite extends Site {
     this.changes.push({ name, object, isVanished: false });
   }
 
-  /** Equivalent to `walrus cli new-backup-folder`. */
+  /** Equivalent to `walrus cli new-backup-prefix`. */
   async moveBackup(): Promise<void> {
     const moved = this.insist(this.random, (broker) => broker.moveBackup());
-    this.#folder = (await this.settle("the backup moves", moved)).folder;
+    this.#prefix = (await this.settle("the backup moves", moved)).prefix;
   }
 
   /** Writes keys until an object whose name contains the given string is uploaded. Returns the object's name. */
@@ -176,13 +176,13 @@ export class BackedUpSite extends Site {
       if (isVanished) vanished.add(name);
       else if (object !== undefined) vanished.delete(name);
     }
-    const { dateErrorMs } = this.bucket, { folder, history } = this;
+    const { dateErrorMs } = this.bucket, { prefix, history } = this;
     const site = new RestoredSite({
       random: this.random.fork(`restore ${this.restores.whole + this.restores.partial}`),
       shape: { ...this.shape, nodes },
       history,
       onLine: this.#onLine && ((line) => this.#onLine!(`restored: ${line}`)),
-    }, { objects, folder, dateErrorMs, wallMs: this.clock.wallMs() + laterMs });
+    }, { objects, prefix, dateErrorMs, wallMs: this.clock.wallMs() + laterMs });
     try {
       return await this.#restoreAt(site, options, vanished);
     } catch (error) {
@@ -201,7 +201,7 @@ export class BackedUpSite extends Site {
     { at, sinceMs = 0, use }: RestoreOptions,
     vanished: ReadonlySet<string>,
   ): Promise<boolean> {
-    const offered = await listRestorePoints(site.bucket.store(), this.folder);
+    const offered = await listRestorePoints(site.bucket.store(), this.prefix);
     const whole = offered.filter(({ isWhole }) => isWhole);
     if (whole.length === 0) return false;
     const atMs = at?.(offered.map(({ timeMs }) => timeMs)) ??

@@ -102,7 +102,7 @@ class CorruptedSite extends BackedUpSite {
     for (let moves = 0; !passes(); await this.wait(20)) {
       const waitedMs = this.clock.nowMs() - corruptedMs;
       const isLost = says(/objects without a local replica/) ||
-        (moves > 0 && waitedMs > 2000 && says(/is missing the folder/));
+        (moves > 0 && waitedMs > 2000 && says(/is missing the prefix/));
       if (isLost) {
         assert.ok(this.#hasLocalRetention, `${this.backupProblems()}`);
         return false;
@@ -110,7 +110,7 @@ class CorruptedSite extends BackedUpSite {
       const [, replaced] = /(\S+) was replaced/.exec(this.backup.damage ?? "") ?? [];
       if (replaced !== undefined && this.#replaced !== replaced) this.harm(replaced, undefined);
       this.#replaced = replaced;
-      if (says(/has stopped/) || (waitedMs > 2000 && says(/is missing the folder/))) {
+      if (says(/has stopped/) || (waitedMs > 2000 && says(/is missing the prefix/))) {
         assert.ok(++moves <= 2, `${this.backupProblems()}`);
         await this.moveBackup();
         corruptedMs = this.clock.nowMs();
@@ -132,7 +132,7 @@ class CorruptedSite extends BackedUpSite {
   #corruptSome(change: (object: SimObject) => SimObject | undefined): void {
     const random = this.#random,
       kind = random.pick(["", "", "tail/", "segments/", "me", "claims/"]);
-    const names = this.bucket.names(`${this.folder}/${kind}`), share = random.pick([0.1, 0.4, 1]);
+    const names = this.bucket.names(`${this.prefix}/${kind}`), share = random.pick([0.1, 0.4, 1]);
     for (const name of names.filter(() => random.chance(share))) {
       const object = change(this.bucket.objects.get(name)!);
       this.harm(

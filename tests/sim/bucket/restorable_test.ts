@@ -112,7 +112,7 @@ class Cluster extends Site {
 
   async moveBackup(): Promise<string> {
     const moved = this.insist(this.random, (broker) => broker.moveBackup());
-    return (await this.settle("the backup moves", moved)).folder;
+    return (await this.settle("the backup moves", moved)).prefix;
   }
 
   names(part: string): string[] {
@@ -130,8 +130,8 @@ class Cluster extends Site {
   }
 
   /** Equivalent to `walrus dump t --from`. */
-  async dump(options: { folder?: string; atMs?: number } = {}): Promise<string[]> {
-    const plan = await planRestore(await this.#open(options.folder), { atMs: options.atMs });
+  async dump(options: { prefix?: string; atMs?: number } = {}): Promise<string[]> {
+    const plan = await planRestore(await this.#open(options.prefix), { atMs: options.atMs });
     const values: string[] = [], planned = plan.partitions.find(({ info }) => info.name === "t");
     await readCommitted(plan, { segments: planned ? wantedOf(planned) : [] }, (records) => {
       for (const { value } of messagesOf(records)) values.push(new TextDecoder().decode(value!));
@@ -141,9 +141,9 @@ class Cluster extends Site {
 
   /** Checks that every restore point under the first prefix has the leading values of one and the same cluster. */
   async mustHaveOneHistory(clone: Cluster): Promise<void> {
-    const folder = this.bucket.names()[0]!.slice(0, 36), dumps: string[][] = [];
-    for (const { timeMs } of (await this.#open(folder)).restorePoints) {
-      dumps.push(await this.dump({ folder, atMs: timeMs }));
+    const prefix = this.bucket.names()[0]!.slice(0, 36), dumps: string[][] = [];
+    for (const { timeMs } of (await this.#open(prefix)).restorePoints) {
+      dumps.push(await this.dump({ prefix, atMs: timeMs }));
     }
     const has = ({ values }: Cluster) => dumps.flat().every((value) => values.includes(value));
     assert.ok(has(this) || has(clone), dumps.join("\n"));
@@ -174,7 +174,7 @@ function test(name: string, setting: Setting, play: (site: Cluster) => Promise<v
   });
 }
 
-const STOPPED = /the backup has stopped: another cluster .*new-backup-folder/;
+const STOPPED = /the backup has stopped: another cluster .*new-backup-prefix/;
 
 test(
   "Rule 12: a clone that starts first and the original both stop their backups, even after restarts",
@@ -245,7 +245,7 @@ test(
     const both = Promise.withResolvers<undefined>(), waiting = new Set<string>();
     const { promise: written, resolve } = Promise.withResolvers<undefined>();
     site.bucket.intercept = ({ from, kind, name }) => {
-      if (kind === "folders") return written;
+      if (kind === "prefixes") return written;
       if (kind !== "put" || !name.includes(next)) return;
       if (waiting.add(from).size === 2) both.resolve(undefined);
       return both.promise;
@@ -322,7 +322,7 @@ test(
     await site.start();
     await site.write("undone", 3);
     await site.backedUp();
-    const undone = [...site.values], old = site.backup.folder;
+    const undone = [...site.values], old = site.backup.prefix;
     site.end();
     putBack(site);
     site.values = values;
@@ -334,7 +334,7 @@ test(
     assert.deepEqual(site.backupProblems(), []);
     // A restore selects the new prefix automatically. The old prefix retains its history.
     assert.deepEqual(await site.dump(), site.values);
-    assert.deepEqual(await site.dump({ folder: old, atMs: Infinity }), undone);
+    assert.deepEqual(await site.dump({ prefix: old, atMs: Infinity }), undone);
   },
 );
 
@@ -349,18 +349,18 @@ test(
     await site.write("real", 10);
     await site.until("segments are offloaded", () => segments().filter(isOffloaded).length >= 2);
     await site.backedUp();
-    const old = site.backup.folder;
+    const old = site.backup.prefix;
     // The clone's metadata has all claims on the old prefix.
     site.bucket.intercept = () => "refused";
     await site.wait(2 * EVERY_MS);
-    const clone = site.clone(), folder = await site.moveBackup();
+    const clone = site.clone(), prefix = await site.moveBackup();
     await site.wait(EVERY_MS);
     site.bucket.intercept = ({ kind }) => kind === "copy" ? "refused" : undefined;
     await site.verified();
     await clone.start();
     await clone.settle("a deletion", clone.insist(clone.random, (b) => b.deleteTopic("t")));
     await site.wait(8 * SWEEPS.sweepEveryMs);
-    assert.deepEqual(await site.dump({ folder }), site.values);
+    assert.deepEqual(await site.dump({ prefix }), site.values);
     assert.match(clone.backupProblems().join(), STOPPED);
     site.bucket.intercept = () => undefined;
     await site.until("all are copied", () => segments().every(({ stored }) => stored !== old));
@@ -396,7 +396,7 @@ test("Rule 13: an idle cluster detects an emptied bucket within two cycles", {},
   await site.wait(2 * EVERY_MS);
   assert.match(site.backupProblems().join(), /is corrupt: missing from the bucket/);
   // The cause may be an unmounted disk, so an operator must decide.
-  await site.checkFails(/is missing the folder/);
+  await site.checkFails(/is missing the prefix/);
   await site.restart();
   assert.match(site.backupProblems().join(), /latest restore point is corrupt/);
   assert.deepEqual(site.bucket.names(), []);
@@ -548,14 +548,14 @@ test(
   {},
   async (site) => {
     const id = site.bucket.names()[0]!.slice(0, 36);
-    const folder = await site.moveBackup();
+    const prefix = await site.moveBackup();
     assert.match(site.backupProblems().join(), /no known restore point yet/);
     await site.write("real", 2);
     await site.backedUp();
     assert.deepEqual(site.backupProblems(), []);
     const atMs = site.clock.wallMs() + 1000;
-    await assert.rejects(site.dump({ folder: id, atMs }), new RegExp(`--cluster ${folder}`));
-    assert.deepEqual(await site.dump({ folder, atMs }), site.values);
+    await assert.rejects(site.dump({ prefix: id, atMs }), new RegExp(`--cluster ${prefix}`));
+    assert.deepEqual(await site.dump({ prefix, atMs }), site.values);
   },
 );
 
@@ -563,9 +563,9 @@ test(
   "After the backup moves twice, --at names the prefix that covers the requested time",
   {},
   async (site) => {
-    const folders = [site.bucket.names()[0]!.slice(0, 36)], timesMs: number[] = [];
+    const prefixes = [site.bucket.names()[0]!.slice(0, 36)], timesMs: number[] = [];
     for (let moves = 0; moves <= 2; moves++) {
-      if (moves > 0) folders.push(await site.moveBackup());
+      if (moves > 0) prefixes.push(await site.moveBackup());
       await site.write("real", 2);
       await site.backedUp();
       await site.clock.runFor(2000);
@@ -573,11 +573,11 @@ test(
       await site.clock.runFor(2000);
     }
     for (const [right, atMs] of timesMs.entries()) {
-      await site.dump({ folder: folders[right]!, atMs });
-      for (const folder of folders.toSpliced(right, 1)) {
+      await site.dump({ prefix: prefixes[right]!, atMs });
+      for (const prefix of prefixes.toSpliced(right, 1)) {
         await assert.rejects(
-          site.dump({ folder, atMs }),
-          new RegExp(`--cluster ${folders[right]}`),
+          site.dump({ prefix, atMs }),
+          new RegExp(`--cluster ${prefixes[right]}`),
         );
       }
     }

@@ -25,7 +25,7 @@ import { Site, type SiteOptions } from "./site.ts";
 export interface RestoreInput {
   readonly objects: ReadonlyMap<string, SimObject>;
   /** The id of the source cluster. */
-  readonly folder: string;
+  readonly prefix: string;
   /** The wall-clock time, and the clock skew of the object store, in milliseconds. */
   readonly wallMs: number;
   readonly dateErrorMs: number;
@@ -34,26 +34,26 @@ export interface RestoreInput {
 /** A restored cluster. `BackedUpSite.restore()` creates it. */
 export class RestoredSite extends Site {
   readonly #history: BucketHistory;
-  readonly #folder: string;
+  readonly #prefix: string;
   readonly #options: SiteOptions & { history: BucketHistory };
 
   constructor(options: SiteOptions & { history: BucketHistory }, remains: RestoreInput) {
     super(options);
     this.#history = options.history;
-    this.#folder = remains.folder;
+    this.#prefix = remains.prefix;
     this.#options = options;
     this.clock.jumpWall(remains.wallMs - this.clock.wallMs());
     this.bucket.dateErrorMs = remains.dateErrorMs;
     for (const [name, object] of remains.objects) this.bucket.objects.set(name, object);
     this.bucket.onChange = ({ kind, name }) => {
-      if (name.startsWith(`${remains.folder}/`)) this.fail(`${kind} ${name}: in the old folder`);
+      if (name.startsWith(`${remains.prefix}/`)) this.fail(`${kind} ${name}: under the old prefix`);
     };
   }
 
   /** Equivalent to `walrus restore --dry-run --at`. */
   plan(atMs?: number): Promise<RestorePlan> {
     const source = { store: this.bucket.store("restore"), clock: this.clock, crc32c };
-    const planned = Backup.open(source, { clusterId: this.#folder })
+    const planned = Backup.open(source, { clusterId: this.#prefix })
       .then((backup) => planRestore(backup, atMs === undefined ? {} : { atMs }));
     return this.settle("the restore is planned", planned);
   }
@@ -139,18 +139,18 @@ export class RestoredSite extends Site {
    * all its data.
    */
   async restoreInTurn(): Promise<void> {
-    const { clusterId: folder } = this.broker.describeCluster(0), { bucket, clock, shape } = this;
+    const { clusterId: prefix } = this.broker.describeCluster(0), { bucket, clock, shape } = this;
     const segments = () => [...this.metadata.partitions.values()].flatMap((each) => each.segments);
     await this.until(
-      "no segment needs the old folder",
-      () => segments().every(({ stored }) => stored !== this.#folder),
+      "no segment needs the old prefix",
+      () => segments().every(({ stored }) => stored !== this.#prefix),
     );
-    for (const name of bucket.names(`${this.#folder}/`)) bucket.objects.delete(name);
+    for (const name of bucket.names(`${this.#prefix}/`)) bucket.objects.delete(name);
     const before = await this.#lookWhenStable();
     await this.wait(4 * shape.bucket!.everyMs);
     const next = new RestoredSite(
       { ...this.#options, random: this.random.fork("next"), shape: { ...shape, nodes: 1 } },
-      { objects: bucket.objects, folder, wallMs: clock.wallMs(), dateErrorMs: bucket.dateErrorMs },
+      { objects: bucket.objects, prefix, wallMs: clock.wallMs(), dateErrorMs: bucket.dateErrorMs },
     );
     try {
       if (await next.restore(await next.plan()) > 0) next.fail("it has holes");

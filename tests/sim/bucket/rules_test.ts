@@ -171,7 +171,7 @@ for (const fate of ["refused", "cut"] as const) {
 test("Rule 4: a segment whose object has expired is not offloaded", {}, async (site) => {
   await site.order(14);
   await site.until("it is stored", () => site.segmentsOf(ORDERS)[0]!.stored !== null);
-  site.vanish(site.bucket.names(`${site.folder}/segments/${ORDERS}~`)[0]!);
+  site.vanish(site.bucket.names(`${site.prefix}/segments/${ORDERS}~`)[0]!);
   await site.settle(
     "a change",
     site.broker.changeSettings(ORDERS, { "local.retention.bytes": "0" }),

@@ -41,7 +41,7 @@ export type Fate =
 
 /** One request. */
 export interface BucketRequest {
-  readonly kind: "put" | "get" | "head" | "list" | "folders" | "delete" | "copy" | "nowMs";
+  readonly kind: "put" | "get" | "head" | "list" | "prefixes" | "delete" | "copy" | "nowMs";
   /**
    * The object name. For a list: the prefix. For a copy: the target. For a batch delete: all names, space-separated.
    */
@@ -158,9 +158,9 @@ export class SimBucket {
           const objects = names.slice(0, this.pageObjectsMax).map((name) => this.#infoOf(name));
           return { objects, hasMore: names.length > objects.length };
         }),
-      folders: (folder) =>
-        send("folders", folder, () => {
-          const paths = this.#listed(folder).map((name) => name.slice(folder.length).split("/"));
+      prefixes: (prefix) =>
+        send("prefixes", prefix, () => {
+          const paths = this.#listed(prefix).map((name) => name.slice(prefix.length).split("/"));
           return [...new Set(paths.filter((path) => path.length > 1).map((path) => path[0]!))];
         }),
       delete: (name) =>

@@ -11,7 +11,7 @@ Deno.test("SimBucket stores objects, and reads ranges of them", async () => {
   await assert.rejects(store.put("a/b", BYTES, { isCreateOnly: true }), { kind: "exists" });
   assert.deepEqual(await store.get("a/b", { last: 9 }), { bytes: BYTES, lengthBytes: 4 });
   assert.deepEqual((await store.get("a/b", { start: 3, length: 2 })).bytes, Uint8Array.of(4));
-  assert.deepEqual(await store.folders(""), ["a"]);
+  assert.deepEqual(await store.prefixes(""), ["a"]);
   await store.delete("a/b");
   await assert.rejects(store.get("a/b", { bytesMax: 2 ** 26 }), { kind: "missing" });
 });

@@ -43,8 +43,8 @@ const PROXY_ADVICE = "Check HTTP_PROXY and HTTPS_PROXY, or add the object store'
 export function adviceForRejection(rejection: Rejection, settings: S3Settings): string | undefined {
   const { reason, status } = rejection;
   if (status === 412) return undefined;
-  const known = BY_REASON.find(([pattern]) => pattern.test(reason));
-  if (known !== undefined) return known[1];
+  const match = BY_REASON.find(([pattern]) => pattern.test(reason));
+  if (match !== undefined) return match[1];
   if (status === 413 || /EntityTooLarge/.test(reason)) {
     return "The object store and any proxy must accept request bodies of 16 MiB (nginx: client_max_body_size)";
   }

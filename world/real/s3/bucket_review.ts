@@ -21,17 +21,17 @@ export async function harmfulRules(client: S3Client, prefix: string): Promise<st
   return rules.flatMap((rule) => describeHarm(rule, prefix) ?? []);
 }
 
-/** Reports configuration that retains deleted data or incomplete uploads under `folder`, or that deletes live data. */
-export async function reviewBucket(client: S3Client, folder: string): Promise<StoreFinding[]> {
+/** Reports configuration that retains deleted data or incomplete uploads under `prefix`, or that deletes live data. */
+export async function reviewBucket(client: S3Client, prefix: string): Promise<StoreFinding[]> {
   const lifecycle = await readConfiguration(client, "lifecycle");
   const versioning = await readConfiguration(client, "versioning");
   const lock = await readConfiguration(client, "object-lock");
   const rules = enabledRules(lifecycle ?? "");
   // A rule with a longer prefix or a size filter covers only some of the objects.
   const covering = rules.filter((rule) =>
-    folder.startsWith(textIn(rule, "Prefix")) && !rule.includes("<ObjectSize")
+    prefix.startsWith(textIn(rule, "Prefix")) && !rule.includes("<ObjectSize")
   );
-  const findings = rules.flatMap((rule) => describeHarm(rule, folder) ?? [])
+  const findings = rules.flatMap((rule) => describeHarm(rule, prefix) ?? [])
     .map((harm): StoreFinding => ({
       status: "fail",
       text: `the lifecycle rule ${harm}`,

@@ -139,7 +139,7 @@ export class S3Client {
     const endMs = clock.nowMs() + ATTEMPTS_MS_MAX;
     for (let attempt = 0;; attempt++) {
       const credentials = await route.credentials.get();
-      const signed = { credentials, region: route.region, skewMs: this.#skewMs };
+      const used = { credentials, region: route.region, skewMs: this.#skewMs };
       let failure: ObjectStoreError;
       try {
         const response = await this.#exchange(request, { route, credentials });
@@ -156,8 +156,8 @@ export class S3Client {
         failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reason}`, { advice });
       }
       if (attempt === RETRIES_MAX || clock.nowMs() > endMs) throw failure;
-      const isRetriable = isTransient(failure) || signed.region !== route.region ||
-        signed.skewMs !== this.#skewMs ||
+      const isRetriable = isTransient(failure) || used.region !== route.region ||
+        used.skewMs !== this.#skewMs ||
         (failure.kind === "denied" && await route.credentials.replace(credentials));
       if (!isRetriable) throw failure;
       await sleep(clock, BACKOFF.delayMs(attempt + 1, this.#random));
@@ -205,7 +205,7 @@ export class S3Client {
   ): Promise<S3Response> {
     const { body, headers = {}, method, workMs = 0 } = request;
     const { clock } = this.#parts;
-    const signed = await new AwsV4Signer({
+    const signedRequest = await new AwsV4Signer({
       ...credentials,
       method,
       headers,
@@ -214,7 +214,7 @@ export class S3Client {
       url: this.#urlOf(request, route).href,
       datetime: new Date(this.#serverMs()).toISOString().replaceAll(/[:-]|\.\d+/g, ""),
     }).sign();
-    signed.headers.set("accept-encoding", "identity");
+    signedRequest.headers.set("accept-encoding", "identity");
     const abort = new AbortController();
     let limit: Timer | undefined;
     const allow = (moreMs: number) => {
@@ -226,9 +226,9 @@ export class S3Client {
     const onSent = () => allow(workMs + (body!.length > CHUNK_BYTES ? DRAIN_MS : 0));
     try {
       allow(workMs);
-      const response = await route.transport.send(signed.url, {
+      const response = await route.transport.send(signedRequest.url, {
         method,
-        headers: signed.headers,
+        headers: signedRequest.headers,
         body,
         signal: abort.signal,
         onProgress: onSent,

@@ -93,14 +93,14 @@ export class CredentialSource {
   }
 
   /** Queries the given provider. If there is none, creates one and retains it on success. */
-  async #lookUp(known: Provider | null): Promise<Credentials> {
+  async #lookUp(existing: Provider | null): Promise<Credentials> {
     if (this.#hungLookups >= HUNG_LOOKUPS_MAX) {
       throw denied(
         `${HUNG_LOOKUPS_MAX} credential lookups are hung`,
         "Stop the hung credential_process processes",
       );
     }
-    const provider = known ?? await openProvider(this.#parts);
+    const provider = existing ?? await openProvider(this.#parts);
     const { promise, reject, resolve } = Promise.withResolvers<Credentials>();
     const lookup = provider().then(resolve, reject);
     const timer = this.#parts.clock.after(LOOKUP_TIMEOUT_MS, () => {
@@ -110,7 +110,7 @@ export class CredentialSource {
       reject(denied(text, "Check the profile's credential_process and connectivity to STS"));
     });
     const credentials = validated(await promise.finally(() => timer.cancel()));
-    if (known === null) this.#provider = provider;
+    if (existing === null) this.#provider = provider;
     return credentials;
   }
 }

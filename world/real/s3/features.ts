@@ -67,7 +67,7 @@ export class StoreFeatures {
       const request = await make(features);
       try {
         const response = await this.#client.send(request);
-        this.#keep(features, first);
+        this.#adoptFallbacks(features, first);
         return response;
       } catch (error) {
         if (!(error instanceof S3Error) || error.kind === "exists") throw error;
@@ -112,7 +112,10 @@ export class StoreFeatures {
     }
   }
 
-  #keep({ checksum, encryption, hasConditions }: WriteFeatures, first: WriteFeatures): void {
+  #adoptFallbacks(
+    { checksum, encryption, hasConditions }: WriteFeatures,
+    first: WriteFeatures,
+  ): void {
     if (checksum !== first.checksum) this.#rejectsCrc = true;
     if (hasConditions !== first.hasConditions) this.#rejectsConditions = true;
     if (encryption !== null && encryption !== first.encryption) {

@@ -7,7 +7,6 @@
 import {
   bytesMaxOf,
   checkObjectName,
-  FOLDERS_MAX,
   isObjectName,
   type ObjectBody,
   type ObjectBytes,
@@ -16,6 +15,7 @@ import {
   type ObjectRange,
   type ObjectStore,
   ObjectStoreError,
+  PREFIXES_MAX,
   resolveRange,
   type StoreFinding,
 } from "../../object_store.ts";
@@ -40,7 +40,7 @@ export class S3Store implements ObjectStore {
   readonly url: string;
   readonly #bucket: string;
   /** The key prefix. It is empty or ends with a slash. */
-  readonly #folder: string;
+  readonly #root: string;
   readonly #parts: S3ClientParts;
   readonly #client: S3Client;
   readonly #features: StoreFeatures;
@@ -50,10 +50,10 @@ export class S3Store implements ObjectStore {
 
   /** @param url `s3://BUCKET` or `s3://BUCKET/PREFIX`. */
   constructor(url: string, parts: S3ClientParts & UploadParts) {
-    const [bucket, ...folders] = url.slice("s3://".length).split("/");
+    const [bucket, ...components] = url.slice("s3://".length).split("/");
     this.url = url;
     this.#bucket = bucket!;
-    this.#folder = folders.map((name) => `${name}/`).join("");
+    this.#root = components.map((name) => `${name}/`).join("");
     this.#parts = parts;
     this.#client = new S3Client(this.#bucket, parts);
     this.#features = new StoreFeatures(this.#client, parts.clock);
@@ -117,11 +117,11 @@ export class S3Store implements ObjectStore {
   }
 
   async list(prefix: string, { after = "" }: { after?: string } = {}): Promise<ObjectPage> {
-    const query = { prefix, ...(after && { "start-after": this.#folder + after }) };
+    const query = { prefix, ...(after && { "start-after": this.#root + after }) };
     // A page may be empty even though more follow.
     for await (const xml of this.#pages(query)) {
       const objects = elementsIn(xml, "Contents").map((one) => ({
-        name: textIn(one, "Key").slice(this.#folder.length),
+        name: textIn(one, "Key").slice(this.#root.length),
         lengthBytes: Number(textIn(one, "Size")),
         modifiedMs: Date.parse(textIn(one, "LastModified")),
         isArchived: ARCHIVES.includes(textIn(one, "StorageClass")),
@@ -133,17 +133,17 @@ export class S3Store implements ObjectStore {
     return { objects: [], hasMore: false };
   }
 
-  async folders(folder: string): Promise<string[]> {
+  async prefixes(prefix: string): Promise<string[]> {
     const names: string[] = [];
-    for await (const xml of this.#pages({ prefix: folder, delimiter: "/" })) {
+    for await (const xml of this.#pages({ prefix, delimiter: "/" })) {
       for (const one of elementsIn(xml, "CommonPrefixes")) {
-        const name = textIn(one, "Prefix").slice(this.#folder.length + folder.length, -1);
+        const name = textIn(one, "Prefix").slice(this.#root.length + prefix.length, -1);
         if (isObjectName(name)) names.push(name);
       }
-      if (names.length > FOLDERS_MAX) {
+      if (names.length > PREFIXES_MAX) {
         throw new ObjectStoreError(
           "invalid",
-          `${this.url}/${folder} has more than ${FOLDERS_MAX} prefixes`,
+          `${this.url}/${prefix} has more than ${PREFIXES_MAX} prefixes`,
         );
       }
     }
@@ -190,7 +190,7 @@ export class S3Store implements ObjectStore {
   }
 
   lifecycleRules(prefix: string): Promise<string[]> {
-    return harmfulRules(this.#client, this.#folder + prefix);
+    return harmfulRules(this.#client, this.#root + prefix);
   }
 
   async review(scratch: string): Promise<StoreFinding[]> {
@@ -204,12 +204,12 @@ export class S3Store implements ObjectStore {
       aborting,
       await this.#deleter.review(this.#keyOf(scratch), () => this.put(scratch, new Uint8Array(1))),
       ...reviewFeatures(await this.#features.current(), await this.#client.settings()),
-      ...await reviewBucket(this.#client, this.#folder),
+      ...await reviewBucket(this.#client, this.#root),
     ];
   }
 
-  async deleteVersions(folder: string): Promise<void> {
-    const prefix = `${this.#keyOf(folder)}/`;
+  async deleteVersions(name: string): Promise<void> {
+    const prefix = `${this.#keyOf(name)}/`;
     const request = { method: "GET", key: "", query: { versions: "", prefix } } as const;
     // Each page is deleted, so always request the first page.
     for (let count = 0; count < VERSION_PAGES_MAX; count++) {
@@ -222,7 +222,7 @@ export class S3Store implements ObjectStore {
     }
     throw new ObjectStoreError(
       "unavailable",
-      `failed to delete all object versions under ${this.url}/${folder}/`,
+      `failed to delete all object versions under ${this.url}/${name}/`,
     );
   }
 
@@ -233,7 +233,7 @@ export class S3Store implements ObjectStore {
 
   #keyOf(name: string): string {
     checkObjectName(name);
-    return this.#folder + name;
+    return this.#root + name;
   }
 
   /**
@@ -250,7 +250,7 @@ export class S3Store implements ObjectStore {
   async #isListed(name: string): Promise<boolean> {
     for await (const xml of this.#pages({ prefix: name, "max-keys": "1" })) {
       const [first] = elementsIn(xml, "Contents");
-      if (first !== undefined) return textIn(first, "Key") === this.#folder + name;
+      if (first !== undefined) return textIn(first, "Key") === this.#root + name;
     }
     return false;
   }
@@ -269,7 +269,7 @@ export class S3Store implements ObjectStore {
   }
 
   async #page(query: { prefix: string } & Record<string, string>): Promise<string> {
-    const all = { "list-type": "2", ...query, prefix: this.#folder + query.prefix };
+    const all = { "list-type": "2", ...query, prefix: this.#root + query.prefix };
     const xml = textOf(await this.#client.send({ method: "GET", key: "", query: all }));
     // A response from a proxy or another service must not be mistaken for an empty bucket.
     if (!xml.includes("</ListBucketResult>")) {

@@ -71,7 +71,7 @@ export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): 
 }
 
 /** The object store operations that a restore uses. */
-export type ReadOnlyStore = Pick<ObjectStore, "folders" | "get" | "list" | "url">;
+export type ReadOnlyStore = Pick<ObjectStore, "prefixes" | "get" | "list" | "url">;
 
 /** Dependencies for reading a backup. */
 export interface BackupParts {
@@ -90,12 +90,12 @@ export class Backup {
   readonly store: ReadOnlyStore;
   readonly crc32c: Crc32c;
   readonly sha256: ObjectSource["sha256"];
-  /** The backup folder: the cluster id, plus a suffix if the backup has moved. */
+  /** The backup prefix: the cluster id, plus a suffix if the backup has moved. */
   readonly clusterId: string;
   /** The restore points, oldest first. There is at least one. */
   readonly restorePoints: readonly ListedRestorePoint[];
   readonly #isClosed: boolean;
-  /** The cluster's other folders, if its backup has moved. */
+  /** The cluster's other prefixes, if its backup has moved. */
   readonly #siblings: readonly FoundCluster[];
 
   private constructor(
@@ -114,10 +114,10 @@ export class Backup {
 
   /**
    * Opens a backup. ⛔ It never guesses among several clusters, because the newest backup may be from a node that
-   * started with an empty disk. If one cluster has several folders, it uses the folder that is not closed
+   * started with an empty disk. If one cluster has several prefixes, it uses the prefix that is not closed
    * (`claims.ts`), unless `clusterId` names another.
    *
-   * @param options.clusterId The cluster id, or a prefix of it.
+   * @param options.clusterId The cluster id, or its first characters.
    * @param options.runningId The id of the cluster into which a topic is restored. It resolves an ambiguous choice.
    * @throws {RestoreError | ObjectStoreError}
    */
@@ -128,10 +128,10 @@ export class Backup {
     > = {},
   ): Promise<Backup> {
     // Do not retry the first request. A wrong address is more likely than a brief outage.
-    const folders = await parts.store.folders("");
+    const prefixes = await parts.store.prefixes("");
     const store = withRetries(parts), related: FoundCluster[] = [];
     const wantedId = idOf({ clusterId: wanted });
-    for (const clusterId of folders.filter((name) => name.startsWith(wantedId))) {
+    for (const clusterId of prefixes.filter((name) => name.startsWith(wantedId))) {
       const restorePoints = await listRestorePoints(store, clusterId);
       if (restorePoints.length === 0) continue;
       const isClosed = (await store.list(closedObjectName(clusterId))).objects.length > 0;
@@ -155,9 +155,9 @@ export class Backup {
         `${store.url} contains backups of ${found.length} clusters. Choose one: ${all.join(", ")}`,
       );
     }
-    const has = folders.length === 0
+    const has = prefixes.length === 0
       ? "It is empty"
-      : `It contains ${folders.slice(0, 5).join(", ")}`;
+      : `It contains ${prefixes.slice(0, 5).join(", ")}`;
     throw new RestoreError(
       `${store.url} has no completed backup${wanted && ` of cluster ${wanted}`}. ${has}. ` +
         "Use the same URL that the nodes had in --bucket",
@@ -167,36 +167,36 @@ export class Backup {
   /**
    * Returns the latest restore point, or the latest one at or before `atMs` by the bucket's clock.
    *
-   * @throws {RestoreError} if there is none. Without `atMs`, also if the latest is partial or the folder is closed.
+   * @throws {RestoreError} if there is none. Without `atMs`, also if the latest is partial or the prefix is closed.
    */
   restorePointAt(atMs: number | undefined): ListedRestorePoint {
     const { restorePoints } = this;
     const found = restorePoints.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
-    const other = Number.isFinite(atMs) ? this.#newestInOtherFolder(atMs!) : undefined;
+    const other = Number.isFinite(atMs) ? this.#newestInOtherPrefix(atMs!) : undefined;
     if (found === undefined) {
       const oldest = isoText(restorePoints[0]!.timeMs);
       throw new RestoreError(
         `no restore point at or before ${isoText(atMs!)}: the oldest is --at ${oldest}` +
           (other === undefined
             ? ""
-            : `. An earlier folder covers that time: --cluster ${other.folder}`),
+            : `. An earlier prefix covers that time: --cluster ${other.prefix}`),
       );
     }
-    // ⛔ Rule 12. A closed folder may contain the history of a test clone, or a history that was rolled back.
+    // ⛔ Rule 12. A closed prefix may contain the history of a test clone, or a history that was rolled back.
     if (this.#isClosed && atMs === undefined) {
       throw new RestoreError(
-        `the folder ${this.clusterId} is closed: its cluster was cloned, or its backup has moved to a new folder. ` +
+        `the prefix ${this.clusterId} is closed: its cluster was cloned, or its backup has moved to a new prefix. ` +
           "The latest restore points may belong to the clone. Choose a time before the clone was started " +
           `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
       );
     }
-    // The original folder may be obsolete without having been closed yet. Any other open folder is the current one, so
+    // The original prefix may be obsolete without having been closed yet. Any other open prefix is the current one, so
     // newer data elsewhere belongs to a clone.
     const hasEnded = this.#isClosed || this.clusterId === idOf(this);
     if (hasEnded && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(
-        `the backup had moved to a new folder by that time. To restore from it, pass --cluster ${other.folder}. ` +
-          `For the last restore point of the old folder, pass --at ${isoText(found.timeMs)}`,
+        `the backup had moved to a new prefix by that time. To restore from it, pass --cluster ${other.prefix}. ` +
+          `For the last restore point of the old prefix, pass --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;
@@ -211,11 +211,11 @@ export class Backup {
     );
   }
 
-  /** Returns the latest restore point at or before `atMs` in the cluster's other folders. */
-  #newestInOtherFolder(atMs: number): { folder: string; timeMs: number } | undefined {
-    return this.#siblings.flatMap(({ clusterId: folder, restorePoints }) => {
+  /** Returns the latest restore point at or before `atMs` under the cluster's other prefixes. */
+  #newestInOtherPrefix(atMs: number): { prefix: string; timeMs: number } | undefined {
+    return this.#siblings.flatMap(({ clusterId: prefix, restorePoints }) => {
       const found = restorePoints.findLast(({ timeMs }) => timeMs <= atMs);
-      return found === undefined ? [] : [{ folder, timeMs: found.timeMs }];
+      return found === undefined ? [] : [{ prefix, timeMs: found.timeMs }];
     }).sort((a, b) => b.timeMs - a.timeMs)[0];
   }
 }
@@ -226,7 +226,7 @@ interface FoundCluster {
   readonly isClosed: boolean;
 }
 
-/** Returns the cluster id in a folder name. */
+/** Returns the cluster id with which a prefix starts. */
 function idOf({ clusterId }: { clusterId: string }): string {
   return clusterId.split(".")[0]!;
 }
@@ -261,7 +261,7 @@ function withRetries({ clock, onRetry, store }: BackupParts): ReadOnlyStore {
   };
   return {
     url: store.url,
-    folders: (folder) => retry(() => store.folders(folder)),
+    prefixes: (prefix) => retry(() => store.prefixes(prefix)),
     get: (name, range) => retry(() => store.get(name, range)),
     list: (prefix, options) => retry(() => store.list(prefix, options)),
   };

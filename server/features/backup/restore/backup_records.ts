@@ -141,10 +141,10 @@ export class BackupRecords {
 
   /** Reads a folded range's manifest. Returns `null` if it is lost. @throws {ObjectStoreError} e.g. if archived. */
   async readRange(folded: Folded): Promise<RangeSegments | null> {
-    const folders = [...new Set([folded.range.stored!, this.#backup.clusterId])];
-    const names = folders.map((folder) => manifestObjectOf(folded, folder).name);
-    for (const [at, folder] of folders.entries()) {
-      const read = () => readRange(this.#backup, folded, folder);
+    const prefixes = [...new Set([folded.range.stored!, this.#backup.clusterId])];
+    const names = prefixes.map((prefix) => manifestObjectOf(folded, prefix).name);
+    for (const [at, prefix] of prefixes.entries()) {
+      const read = () => readRange(this.#backup, folded, prefix);
       const listed = await this.#unlessLost(names[at]!, read, { mayBeMissing: true });
       if (listed !== null) return listed;
     }
@@ -190,8 +190,8 @@ export class BackupRecords {
 
   #objectsOf({ id, stored }: Wanted): string[] {
     if (this.isLostRange(id)) return [];
-    const folders = new Set([stored ?? this.#backup.clusterId, this.#backup.clusterId]);
-    return [...folders].map((folder) => segmentObjectName(folder, id));
+    const prefixes = new Set([stored ?? this.#backup.clusterId, this.#backup.clusterId]);
+    return [...prefixes].map((prefix) => segmentObjectName(prefix, id));
   }
 
   async #partsInObject<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
@@ -253,13 +253,13 @@ export class BackupRecords {
 
   /** Lists the tail objects, and indexes the new ones. */
   async #listTails(): Promise<void> {
-    const { clusterId, store } = this.#backup, known = new Set(this.#objects);
+    const { clusterId, store } = this.#backup, indexed = new Set(this.#objects);
     this.#listed = { times: this.#listed.times + 1, lost: this.#unusable };
     const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
     listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
     const inList = new Set(listed.map(({ name }) => name));
     const names = new Set([...inList, ...this.#tails]);
-    const added = [...names].filter((name) => !known.has(name));
+    const added = [...names].filter((name) => !indexed.has(name));
     const add = (id: Pick<SegmentId, "partition" | "segment">, span: Span) => {
       if (!this.#isNeeded(id, span.from)) return;
       this.#chunks.getOrInsertComputed(segmentSubject(id), () => new TailChunks()).add(span);

@@ -126,14 +126,14 @@ async function wantedIn(
   return segments.map((segment) => segmentToRestore(planned, segment));
 }
 
-/** Lists the objects of the plan's unfolded segments, in each folder that may contain them. */
+/** Lists the objects of the plan's unfolded segments, under each prefix that may contain them. */
 export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): Promise<Listing> {
   const { clusterId, store } = backup, infos = partitions.map(({ info }) => info);
   const unfolded = infos.flatMap(({ segments }) => segments.filter((each) => !isFolded(each)));
   const listed: Listing = new Map();
   const add = ({ isArchived, name }: ObjectInfo) => listed.set(name, { isArchived });
-  for (const folder of new Set([clusterId, ...unfolded.flatMap(({ stored }) => stored ?? [])])) {
-    await listUnfolded({ store, folder }, infos, add);
+  for (const prefix of new Set([clusterId, ...unfolded.flatMap(({ stored }) => stored ?? [])])) {
+    await listUnfolded({ store, prefix }, infos, add);
   }
   return listed;
 }
@@ -148,8 +148,8 @@ export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
     const range = segment as FoldedRange, listed: Listing = new Map();
     const wanted = await wantedIn(plan, { planned, range });
     const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
-    for (const folder of new Set([range.stored!, clusterId])) {
-      for (const entry of await listEntries({ store, folder }, span)) listed.set(...entry);
+    for (const prefix of new Set([range.stored!, clusterId])) {
+      for (const entry of await listEntries({ store, prefix }, span)) listed.set(...entry);
     }
     const missing = await records.findMissing(wanted, listed);
     holes.push(...holesOf(missing, { joins: true }));

@@ -1,6 +1,6 @@
 /**
  * In-place restore, which serves clients before the data is copied. Sealed segments stay in the bucket as offloaded
- * segments. The new cluster reads them from the old folder, and copies them to its own (`backup/tiers.ts`).
+ * segments. The new cluster reads them from the old prefix, and copies them to its own (`backup/tiers.ts`).
  *
  * @module
  */
@@ -41,26 +41,26 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
   const { backup: { clusterId }, partitions } = plan;
   const inBucket = await rangesLeftInBucket(plan);
   const listed = await listUnfoldedObjects(plan);
-  const candidates: { segment: SegmentInfo; folder: string; name: string }[] = [];
+  const candidates: { segment: SegmentInfo; prefix: string; name: string }[] = [];
   for (const { first, info } of partitions) {
     // ⛔ Exclude the last segment. It is truncated at the restore point, and its object is longer.
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
       if (segment.number >= first.segment) break;
       if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
-      // Prefer the backup's own folder. An earlier cluster's folder may be deleted once its objects are copied.
-      const nameIn = (folder: string) => segmentObjectName(folder, segmentIdOf(info, segment));
-      const objectIn = (folder: string) => listed.get(nameIn(folder));
+      // Prefer the backup's own prefix. An earlier cluster's prefix may be deleted once its objects are copied.
+      const nameIn = (prefix: string) => segmentObjectName(prefix, segmentIdOf(info, segment));
+      const objectIn = (prefix: string) => listed.get(nameIn(prefix));
       const found = [clusterId, segment.stored ?? clusterId].filter(objectIn);
       // Accept an archived object. Retrieval can take a day, but only its consumers have to wait.
-      const folder = found.find((folder) => !objectIn(folder)!.isArchived) ?? found[0];
-      if (folder !== undefined) candidates.push({ segment, folder, name: nameIn(folder) });
+      const prefix = found.find((prefix) => !objectIn(prefix)!.isArchived) ?? found[0];
+      if (prefix !== undefined) candidates.push({ segment, prefix, name: nameIn(prefix) });
     }
   }
   let bytes = inBucket.keys().reduce((left, range) => left - range.bytes!, plan.bytes);
-  await forEachConcurrently(candidates, async ({ folder, name, segment }) => {
+  await forEachConcurrently(candidates, async ({ prefix, name, segment }) => {
     const sha256 = segment.sha256 ?? await digestOf(plan, name);
     if (sha256 === null) return;
-    inBucket.set(segment, { stored: folder, sha256 });
+    inBucket.set(segment, { stored: prefix, sha256 });
     bytes -= segment.bytes!;
   }, REQUEST_LIMIT);
   return { ...plan, bytes, inBucket };
@@ -76,31 +76,31 @@ async function rangesLeftInBucket(
   const left = new Map<SegmentInfo, { stored: string; sha256: string }>();
   let unfolded = 0;
   await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
-    const { range } = folded, folder = await completeFolderOf(plan, folded);
-    if (folder === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
+    const { range } = folded, prefix = await completePrefixOf(plan, folded);
+    if (prefix === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
       await unfold(plan, folded);
-    } else left.set(range, { stored: folder ?? range.stored!, sha256: range.sha256! });
+    } else left.set(range, { stored: prefix ?? range.stored!, sha256: range.sha256! });
   }, { concurrency: RANGE_CONCURRENCY });
   return left;
 }
 
-/** Returns a folder that contains the range's manifest and all its segments, or `null` if there is none. */
-async function completeFolderOf(
+/** Returns a prefix that contains the range's manifest and all its segments, or `null` if there is none. */
+async function completePrefixOf(
   { backup }: RestorePlan,
   folded: PlannedRange,
 ): Promise<string | null> {
   const { clusterId, store } = backup, { partition, range } = folded;
-  for (const folder of new Set([clusterId, range.stored!])) {
+  for (const prefix of new Set([clusterId, range.stored!])) {
     try {
-      const segments = await readRange(backup, folded, folder);
+      const segments = await readRange(backup, folded, prefix);
       const last = segments.withNumber(range.manifest.lastNumber)!;
-      const listed = await listEntries({ store, folder }, { partition, from: range.number, last });
+      const listed = await listEntries({ store, prefix }, { partition, from: range.number, last });
       const isListed = (segment: SegmentInfo) =>
-        listed.has(segmentObjectName(folder, segmentIdOf(partition, segment)));
-      if (segments.all().every(isListed)) return folder;
+        listed.has(segmentObjectName(prefix, segmentIdOf(partition, segment)));
+      if (segments.all().every(isListed)) return prefix;
     } catch (error) {
       // Accept an archived manifest, like an archived segment.
-      if (isObjectStoreError(error, "archived") && folder === range.stored) return folder;
+      if (isObjectStoreError(error, "archived") && prefix === range.stored) return prefix;
       if (!isUnusable(error)) throw error;
     }
   }

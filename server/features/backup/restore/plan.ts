@@ -193,7 +193,7 @@ async function readMetadata(
   }
   return {
     restorePoint,
-    state: await readStateBefore(backup, { folder: backup.clusterId, restorePoint }),
+    state: await readStateBefore(backup, { prefix: backup.clusterId, restorePoint }),
   };
 }
 

@@ -62,7 +62,7 @@ export interface RestoreOptions {
 
 /** The result of a restore. */
 export interface Restored {
-  /** ⛔ Rule 8. The id is new, so that the old and the new cluster never write or delete in each other's folder. */
+  /** ⛔ Rule 8. The id is new, so that the old and the new cluster never write or delete under each other's prefix. */
   readonly clusterId: string;
   readonly holes: readonly Hole[];
 }
@@ -137,7 +137,7 @@ function assignNewClusterId(
   identity: Identity,
   { plan, random }: { plan: RestorePlan; random: Random },
 ): TransactionalProducerIds {
-  // The folder name starts with the cluster id.
+  // The prefix name starts with the cluster id.
   const old = new TransactionalProducerIds(plan.backup.clusterId.split(".")[0]!, random);
   for (;;) {
     bootstrapCluster(identity, random);

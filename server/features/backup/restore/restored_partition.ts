@@ -289,16 +289,16 @@ export class RestoredPartition {
 
   /**
    * Returns the newest log below segment `before` that has a record of this kind, `null` if none exists, or `"lost"`.
-   * `known` is the segment named in metadata, which may be beyond the end of an unresponsive partition.
+   * `inMetadata` is the segment named in metadata, which may be beyond the end of an unresponsive partition.
    */
   async #lastWith(
     kind: "tableAt" | "queuesAt",
-    { before, known }: { before: number; known: number | null },
+    { before, inMetadata }: { before: number; inMetadata: number | null },
   ): Promise<{ log: BoundedLog; control: Control; segment: SegmentInfo } | "lost" | null> {
-    if (known === null) return null;
+    if (inMetadata === null) return null;
     const info = this.#info;
     const candidates = info.segments.filter(({ number }) =>
-      known < before ? number === known : number < before
+      inMetadata < before ? number === inMetadata : number < before
     );
     for (const segment of candidates.reverse()) {
       // Do not search past a folded range. An older record would be mistaken for the latest.
@@ -309,15 +309,15 @@ export class RestoredPartition {
       if (control === null || control[kind] === null) continue;
       return { log: logNamedBy(control, { log, segment }), control, segment };
     }
-    return known < before ? "lost" : null;
+    return inMetadata < before ? "lost" : null;
   }
 
   async #producers(): Promise<ProducerTable | null> {
     const last = this.wanted.at(-1)?.segment.number ?? 0;
-    const own = await this.#lastWith("tableAt", { before: last + 1, known: last });
+    const own = await this.#lastWith("tableAt", { before: last + 1, inMetadata: last });
     const found = own !== "lost"
       ? own
-      : await this.#lastWith("tableAt", { before: last, known: this.#info.producersSegment });
+      : await this.#lastWith("tableAt", { before: last, inMetadata: this.#info.producersSegment });
     if (found === null || found === "lost") return found && new ProducerTable();
     return await readProducers(found.log, { baseOffset: found.segment.baseOffset, nowMs: 0 });
   }
@@ -334,7 +334,7 @@ export class RestoredPartition {
     const log = segment && logs.get(info, segment), control = this.#atFirst;
     const found = log && control !== null && control.queuesAt !== null
       ? { log: logNamedBy(control, { log, segment }), control }
-      : await this.#lastWith("queuesAt", { before: first.segment, known: info.queuesSegment });
+      : await this.#lastWith("queuesAt", { before: first.segment, inMetadata: info.queuesSegment });
     if (found === "lost") return { queues: Uint8Array.of(LOST_QUEUES), listsFrom: null };
     const record = found ? await readQueues(found.log, found.control.queuesAt!) : new Uint8Array(0);
     const atEnd = all.filter(({ fromMs, partitions }) =>

@@ -30,8 +30,8 @@ export class TailChunks {
       grown.set(this.#numbers);
       this.#numbers = grown;
     }
-    const { at = 0, checksum = 0, entryCount = 0, lengthBytes = 0, offset = 0 } = block ?? {};
-    const row = [rank, from, to, offset, entryCount, at, lengthBytes, checksum];
+    const { at = 0, checksum = 0, messageCount = 0, lengthBytes = 0, offset = 0 } = block ?? {};
+    const row = [rank, from, to, offset, messageCount, at, lengthBytes, checksum];
     this.#numbers.set(row, this.#length++ * ROW);
   }
 
@@ -54,7 +54,7 @@ export class TailChunks {
       position: from,
       count: to - from,
       offset: of(3),
-      entryCount: of(4),
+      messageCount: of(4),
       at: of(5),
       lengthBytes: of(6),
       checksum: of(7),

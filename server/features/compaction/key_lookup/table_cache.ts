@@ -49,9 +49,9 @@ export class TableCache {
       if (nowMs - table.usedMs <= IDLE_MS) break;
       this.#drop(table);
     }
-    const known = this.#tables.get(topicId);
-    const isKept = known !== undefined && nowMs < (known.rejection?.untilMs ?? Infinity);
-    const table = isKept ? known : new Table(name, topicId);
+    const cached = this.#tables.get(topicId);
+    const isKept = cached !== undefined && nowMs < (cached.rejection?.untilMs ?? Infinity);
+    const table = isKept ? cached : new Table(name, topicId);
     table.usedMs = nowMs;
     for (const user of users) table.users.add(user);
     this.#tables.delete(topicId);

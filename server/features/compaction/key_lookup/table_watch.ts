@@ -119,9 +119,11 @@ export class TableWatch {
     const grown = before.table === table ? all.filter((at) => ends[at] !== before.ends[at]) : all;
     const scan = new KeyScan(this.#parts.turns);
     for (const [waiter, { resolve }] of this.#waiters) {
-      const known = new Map(waiter.places.map(({ partition, place }) => [partition, place.offset]));
+      const offsets = new Map(
+        waiter.places.map(({ partition, place }) => [partition, place.offset]),
+      );
       for (const partition of this.#unchecked.delete(waiter) ? all : grown) {
-        if (indexes[partition]!.locationOf(waiter.key)?.offset !== known.get(partition)) {
+        if (indexes[partition]!.locationOf(waiter.key)?.offset !== offsets.get(partition)) {
           resolve();
           break;
         }

@@ -247,8 +247,8 @@ export class Tables {
     const losses: TableLoss[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
       const { lost, partition: name } = indexes[partition]!;
-      const known = lost && this.#parts.routes.partitionNow(name);
-      if (known && lost.end > logStartOffsetOf(known)) losses.push({ partition, ...lost });
+      const info = lost && this.#parts.routes.partitionNow(name);
+      if (info && lost.end > logStartOffsetOf(info)) losses.push({ partition, ...lost });
     }
     return losses;
   }
