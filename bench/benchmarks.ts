@@ -84,10 +84,6 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "many consumer groups on one node",
     program: new URL("scaling/groups.ts", import.meta.url),
   },
-  "single-appends": {
-    summary: "appends of one message to each of many partitions",
-    program: new URL("./scaling/single_appends.ts", import.meta.url),
-  },
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",
     program: new URL("scaling/terabytes.ts", import.meta.url),

@@ -15,7 +15,6 @@ export * from "./fields.ts";
 export * from "./fixed_width.ts";
 export * from "./clock.ts";
 export * from "./event_loop.ts";
-export * from "./coarse_clock.ts";
 export * from "./disk.ts";
 export * from "./exact_json.ts";
 export * from "./lines.ts";

@@ -15,8 +15,6 @@ export * from "./errors.ts";
 export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";
 export * from "./linear_search.ts";
-export * from "./name_reader.ts";
-export * from "./partition_table.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
 export * from "./guarded_clock.ts";

@@ -96,13 +96,10 @@ export class MetadataState {
   secret: SecretState = FIRST_SECRET;
   /** The metadata version of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
-  /** ⛔ Replaced by each command. A cached lookup is valid only while this object is unchanged. */
-  version: object = {};
   readonly #replicaSets: Map<string, readonly number[]> = new Map();
 
   /** Applies a command, and appends its changes to `changes`. */
   apply(command: Command, changes: Change[]): Outcome {
-    this.version = {};
     const reason = this.#apply(command, changes);
     return reason === null ? { ok: true } : { ok: false, reason };
   }

@@ -1,30 +1,19 @@
 /**
  * The RPCs between the replicas of a segment.
  *
- * A `replicate` request contains one or more appends in this format. Its response has one {@link extent} per append.
- *
- * | bytes | field |
- * | ----- | ----- |
- * | 4, n | topic |
- * | 4 | partition |
- * | 4 | segment |
- * | 8 | position |
- * | 4, n | encoded records |
- * | 8 | number of committed messages in the segment |
- * | n | the `transactionSummary` at that offset |
+ * A `replicate` request is a sequence of {@link replicatedAppend}. Its response has one {@link extent} per append.
  *
  * @module
  */
 
-import { TopicNames } from "../../client/wire/mod.ts";
-import { countRecords, NO_RECORDS, type RecordBatch } from "../../storage/mod.ts";
+import { countRecords, type RecordBatch } from "../../storage/mod.ts";
 import {
   bool,
   ByteReader,
   ByteWriter,
   type Clock,
   type Field,
-  listOf,
+  list,
   MalformedError,
   orNull,
   string,
@@ -35,33 +24,21 @@ import {
 import {
   COMPLETE_TIMEOUT_MS,
   errorCodeOf,
-  NameReader,
   READ_BYTES_MAX,
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
-import {
-  binary,
-  type Codec,
-  defineService,
-  type Endpoints,
-  type Peers,
-  RAW,
-  rpc,
-  serve,
-} from "../rpc/mod.ts";
+import { binary, defineService, type Endpoints, type Peers, RAW, rpc, serve } from "../rpc/mod.ts";
 import type {
   CopiedSlice,
   CopySlice,
   FenceResponse,
   LocatedBatch,
   Replicas,
-  ReplicateListener,
+  ReplicatedAppend,
   ReplicateResponse,
-  StreamedBatch,
-  StreamTarget,
 } from "./follower/mod.ts";
-import type { ReplicaLink, Segments } from "./leader/mod.ts";
+import type { ReplicaLink, ReplicateListener, Segments } from "./leader/mod.ts";
 import { FENCE_TIMEOUT_MS, type RecoveryLink } from "./recovery/mod.ts";
 import {
   BoundedLog,
@@ -76,7 +53,6 @@ import {
   type SegmentTarget,
   type StoredLogs,
   targetOf,
-  type TransactionSummary,
   transactionSummary,
 } from "./segment/mod.ts";
 
@@ -84,7 +60,6 @@ import {
 const CALL_BYTES = 1024 * 1024;
 /** Maximum size of a request buffer that is reused. */
 const POOLED_BYTES_MAX = 2 * CALL_BYTES;
-const EXTENT_BYTES = 17;
 
 /** Identifies a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
@@ -119,33 +94,24 @@ const fenceResponse: Field<FenceResponse> = struct({
   transactions: orNull(transactionSummary),
 });
 
-/** Records and their position. Decoding returns a view of the input. */
-const locatedBatch: Field<LocatedBatch> = {
-  write: (writer, { batch, position }) => void writer.u64(position).bytes(batch.bytes),
+/** Encoded log records. Decoding returns a view of the input. */
+const records: Field<RecordBatch> = {
+  write: (writer, { bytes }) => void writer.bytes(bytes),
   read(reader) {
-    const position = reader.u64();
-    return { position, batch: recordsIn(reader.bytes()) };
+    const bytes = reader.bytes(), counts = countRecords(bytes);
+    if (counts === null) throw new MalformedError(`malformed log records (${bytes.length} bytes)`);
+    return { bytes, count: counts.count, entryCount: counts.entryCount };
   },
 };
 
-function recordsIn(bytes: Uint8Array): RecordBatch {
-  const counts = countRecords(bytes);
-  if (counts === null) throw new MalformedError(`malformed log records (${bytes.length} bytes)`);
-  return { bytes, count: counts.count, entryCount: counts.entryCount };
-}
-
-const extents: Codec<ReplicateResponse[]> = {
-  encode(responses) {
-    const writer = new ByteWriter(EXTENT_BYTES * responses.length);
-    for (const response of responses) extent.write(writer, response);
-    return writer.view;
-  },
-  decode(body) {
-    const reader = new ByteReader(body), responses: ReplicateResponse[] = listOf();
-    while (reader.remainingBytes > 0) responses.push(extent.read(reader));
-    return responses;
-  },
-};
+const replicatedAppend = struct<ReplicatedAppend>({
+  partition: string,
+  segment: u32,
+  position: u64,
+  batch: records,
+  committed: u64,
+  transactions: transactionSummary,
+});
 
 /** A request for one generation of a segment's log. */
 type ForLog<Request> = { target: SegmentTarget } & Request;
@@ -154,7 +120,7 @@ const SLOW = { timeoutMs: COMPLETE_TIMEOUT_MS };
 
 /** The replica RPCs. `probe` and `fence` are also binary, because a failover calls them for thousands of partitions. */
 export const REPLICA_RPC = defineService("replicas", {
-  replicate: rpc({ request: RAW, response: extents }),
+  replicate: rpc({ request: RAW, response: binary(list(extent)) }),
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
   fence: rpc({
     request: binary(segmentTarget),
@@ -169,7 +135,7 @@ export const REPLICA_RPC = defineService("replicas", {
    * Reads the records between two positions, including control records. For `chunk`, see `follower/chunk_streams.ts`.
    */
   copyRecords: rpc<ForLog<{ position: number; end: number; chunk: number | null }>, LocatedBatch>({
-    response: binary(locatedBatch),
+    response: binary(struct({ position: u64, batch: records })),
   }),
   digest: rpc<SegmentTarget, Digest>(SLOW),
   /** Reads the `ProducerTable` at the end of a sealed segment. Its ages are relative, so clocks need not agree. */
@@ -181,9 +147,8 @@ export const REPLICA_RPC = defineService("replicas", {
 /** Serves {@link REPLICA_RPC} from the local replicas. */
 export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
   const { replicas } = segments;
-  const names = new TopicNames();
   return serve(REPLICA_RPC, {
-    replicate: (body, { nodeId }) => handleReplicate(replicas, nodeId, new NameReader(body, names)),
+    replicate: (body, { nodeId }) => handleReplicate(replicas, nodeId, body),
     probe: (target, { nodeId }) => replicas.probe(nodeId, target),
     fence: (target) => replicas.fence(target),
     completeReplica: ({ target, ...source }) => replicas.complete(target, source),
@@ -220,70 +185,11 @@ function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTa
 function handleReplicate(
   replicas: Replicas,
   from: number,
-  reader: NameReader,
+  body: Uint8Array,
 ): Promise<ReplicateResponse[]> {
-  const call = new ReplicateCall(replicas);
-  const messages: ReceivedAppend[] = listOf();
-  while (reader.remainingBytes > 0) messages.push(new ReceivedAppend(call, reader));
-  for (const message of messages) {
-    replicas.append(from, message, message, message);
-    message.batch = NO_RECORDS;
-  }
-  return call.reply();
-}
-
-/** Collects the results for the appends of one `replicate` request. */
-class ReplicateCall {
-  readonly responses: (ReplicateResponse | null)[] = listOf();
-  #responded = 0;
-  readonly #reply = Promise.withResolvers<ReplicateResponse[]>();
-
-  constructor(readonly replicas: Replicas) {}
-
-  record(index: number, response: ReplicateResponse): void {
-    if (this.responses[index] !== null) return;
-    this.responses[index] = response;
-    this.#responded++;
-    this.reply();
-  }
-
-  /** Resolves when every append has a result. */
-  reply(): Promise<ReplicateResponse[]> {
-    if (this.#responded === this.responses.length) {
-      this.#reply.resolve(this.responses.splice(0) as ReplicateResponse[]);
-    }
-    return this.#reply.promise;
-  }
-}
-
-/** One segment's append in a `replicate` request. */
-class ReceivedAppend implements StreamTarget, StreamedBatch, ReplicateListener {
-  readonly topic: string;
-  readonly index: number;
-  readonly segment: number;
-  readonly position: number;
-  /** Cleared after the append, because objects that wait for the disk survive young-generation collections. */
-  batch: RecordBatch;
-  readonly committed: number;
-  readonly transactions: TransactionSummary;
-  readonly #call: ReplicateCall;
-  readonly #resultIndex: number;
-
-  constructor(call: ReplicateCall, reader: NameReader) {
-    this.topic = reader.name();
-    this.index = reader.u32();
-    this.segment = reader.u32();
-    this.position = reader.u64();
-    this.batch = recordsIn(reader.bytes());
-    this.committed = reader.u64();
-    this.transactions = transactionSummary.read(reader);
-    this.#call = call;
-    this.#resultIndex = call.responses.push(null) - 1;
-  }
-
-  onResponse(response: ReplicateResponse): void {
-    this.#call.record(this.#resultIndex, response);
-  }
+  const reader = new ByteReader(body), appends: ReplicatedAppend[] = [];
+  while (reader.remainingBytes > 0) appends.push(replicatedAppend.read(reader));
+  return Promise.all(appends.map((append) => replicas.append(from, append)));
 }
 
 /** The node's RPC client for remote replicas. It can also copy from the {@link BUCKET}. */
@@ -370,29 +276,20 @@ export class ReplicaCalls implements ReplicaLink {
    * node in an event loop turn share one request and one response. The bytes are copied before this returns. The
    * listener is called once, asynchronously.
    */
-  send(
-    node: number,
-    target: StreamTarget,
-    { batch, committed, position, transactions }: StreamedBatch,
-    listener: ReplicateListener,
-  ): void {
+  send(node: number, append: ReplicatedAppend, listener: ReplicateListener): void {
     const outgoing = this.#outgoing.get(node) ?? this.#addOutgoing(node);
     const filledBytes = outgoing.body.lengthBytes;
-    if (filledBytes > 0 && filledBytes + batch.bytes.length > CALL_BYTES) {
+    if (filledBytes > 0 && filledBytes + append.batch.bytes.length > CALL_BYTES) {
       this.#flush(node, outgoing);
     }
-    const { body, listeners } = outgoing; // after the flush, which may replace the body
-    body.string(target.topic).u32(target.index).u32(target.segment);
-    body.u64(position).bytes(batch.bytes).u64(committed);
-    transactionSummary.write(body, transactions);
+    replicatedAppend.write(outgoing.body, append);
     // A microtask is late enough for batching, because writers send in synchronous bursts: at the end of an event loop
     // turn, or when responses arrive.
-    if (listeners.push(listener) === 1) queueMicrotask(outgoing.flush);
+    if (outgoing.listeners.push(listener) === 1) queueMicrotask(() => this.#flush(node, outgoing));
   }
 
   #addOutgoing(node: number): Outgoing {
-    const flush = () => this.#flush(node, outgoing);
-    const outgoing: Outgoing = { body: new ByteWriter(), listeners: [], flush };
+    const outgoing: Outgoing = { body: new ByteWriter(), listeners: [] };
     this.#outgoing.set(node, outgoing);
     return outgoing;
   }
@@ -404,11 +301,9 @@ export class ReplicaCalls implements ReplicaLink {
     const bytes = body.view;
     REPLICA_RPC.replicate.call(this.#peers, node, bytes)
       .catch((): ReplicateResponse[] => [])
-      .then((responses) => {
-        for (let index = 0; index < listeners.length; index++) {
-          listeners[index]!.onResponse(responses[index] ?? "failed");
-        }
-      });
+      .then((responses) =>
+        listeners.forEach((listener, at) => listener(responses[at] ?? "failed"))
+      );
     if (bytes.length > POOLED_BYTES_MAX) outgoing.body = new ByteWriter();
     else body.clear();
   }
@@ -418,7 +313,6 @@ interface Outgoing {
   /** The concatenated appends. */
   body: ByteWriter;
   readonly listeners: ReplicateListener[];
-  readonly flush: () => void;
 }
 
 function failRead(error: Error): never {

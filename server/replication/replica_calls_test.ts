@@ -4,12 +4,7 @@ import { located } from "../../tests/helpers/replication/mod.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import type {
-  ReplicateListener,
-  ReplicateResponse,
-  StreamedBatch,
-  StreamTarget,
-} from "./follower/mod.ts";
+import type { ReplicatedAppend, ReplicateResponse } from "./follower/mod.ts";
 import type { Segments } from "./leader/mod.ts";
 import { ReplicaCalls, serveReplicas } from "./replica_calls.ts";
 
@@ -17,19 +12,11 @@ import { ReplicaCalls, serveReplicas } from "./replica_calls.ts";
 function setUp() {
   /** For each request: the partition, position and record count of each append. */
   const calls: string[][] = [];
-  const append = (
-    _from: number,
-    target: StreamTarget,
-    { batch, position }: StreamedBatch,
-    listener: ReplicateListener,
-  ) => {
-    calls.at(-1)!.push(`${target.topic} ${position} ${batch.count}`);
+  const append = (_from: number, { batch, partition, position }: ReplicatedAppend) => {
+    calls.at(-1)!.push(`${partition} ${position} ${batch.count}`);
     const end = position + batch.count;
-    if (target.topic === "full") return listener.onResponse("failed");
-    const response: ReplicateResponse = target.topic === "rejecting"
-      ? "rejected"
-      : { end, durable: end };
-    queueMicrotask(() => listener.onResponse(response));
+    const accepted = partition === "rejecting" ? "rejected" : { end, durable: end };
+    return Promise.resolve<ReplicateResponse>(partition === "full" ? "failed" : accepted);
   };
   const clock = {} as Clock;
   const endpoints = serveReplicas(fake<Segments>({ replicas: { append } }), clock);
@@ -40,9 +27,11 @@ function setUp() {
   const others = new ReplicaCalls({ clock, peers });
   const responses: Record<string, ReplicateResponse> = {};
   const send = (partition: string, position: number, ...entries: string[]) =>
-    others.send(2, { topic: partition, index: 0, segment: 1 }, located(position, ...entries), {
-      onResponse: (response) => responses[`${partition} ${position}`] = response,
-    });
+    others.send(
+      2,
+      { partition, segment: 1, ...located(position, ...entries) },
+      (response) => responses[`${partition} ${position}`] = response,
+    );
   return { responses, calls, send };
 }
 

@@ -234,17 +234,16 @@ function delayAppends(machine: Machine): () => void {
   const { node } = machine;
   if (node === null || machine.state !== "up") return () => {};
   const { replicas } = node.inspect().segments;
-  const held: Parameters<typeof replicas.append>[] = [];
-  replicas.append = (from, to, streamed, listener) => {
-    const batch = { ...streamed.batch, bytes: streamed.batch.bytes.slice() };
-    held.push([from, { topic: to.topic, index: to.index, segment: to.segment }, {
-      ...streamed,
-      batch,
-    }, listener]);
+  const held: (() => void)[] = [];
+  replicas.append = (from, append) => {
+    const batch = { ...append.batch, bytes: append.batch.bytes.slice() };
+    return new Promise((resolve) =>
+      held.push(() => resolve(replicas.append(from, { ...append, batch })))
+    );
   };
   return () => {
     Reflect.deleteProperty(replicas, "append");
-    if (machine.node === node) { for (const call of held.splice(0)) replicas.append(...call); }
+    if (machine.node === node) { for (const deliver of held.splice(0)) deliver(); }
   };
 }
 

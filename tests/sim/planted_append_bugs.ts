@@ -45,17 +45,11 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "if (last === null || last.position >= 0) return",
     },
   ),
-  followsAfterFence: tested("each fence clears a replica's cached leader", {
-    name: "permanently rejects",
-    file: REPLICAS,
-    from: " && additions === this.#fenceAdditions) {",
-    to: ") {",
-  }),
-  followsAfterCommand: tested("each metadata command clears a replica's cached leader", {
+  followsAfterFence: tested("a follower checks again for a fence or a seal before it responds", {
     name: "a concurrent change has invalidated",
     file: REPLICAS,
-    from: "if (version === this.#metadataVersion && ",
-    to: "if (",
+    from: 'if (!this.#mayFollow(from, replica)) return "rejected";',
+    to: "",
   }),
   secondOutcomeCounts: tested("only the first outcome of an append counts", {
     name: "the first outcome",

@@ -145,8 +145,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a fenced replica rejects the leader's appends",
     edits: [{
       file: REPLICAS,
-      from: "this.#isCertain(target, name) && !fences.has(target, name);",
-      to: "this.#isCertain(target, name) && fences !== null;",
+      from: "this.#isCertain(name) && !fences.has(name);",
+      to: "this.#isCertain(name) && fences !== null;",
     }],
     scenario: "isolatedWriter",
     outside: "byHand",
@@ -155,8 +155,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "an uncertain replica accepts no append and acknowledges nothing",
     edits: [{
       file: REPLICAS,
-      from: "this.#isCertain(target, name) && !fences.has(target, name);",
-      to: "!fences.has(target, name);",
+      from: "this.#isCertain(name) && !fences.has(name);",
+      to: "!fences.has(name);",
     }, {
       // Otherwise a restarted node rejects the append, because its metadata shows that the seal has started.
       file: "server/replication/follower/replicas.ts",
@@ -180,9 +180,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a message is committed only when it is durable on a majority",
     edits: [{
       file: "server/replication/follower/replica.ts",
-      from: "    log.appendFor(append, fresh);\n",
-      to: "    log.appendFor({ resolve: () => {}, reject: () => {} }, fresh);\n" +
-        "    queueMicrotask(() => append.resolve());\n",
+      from: "    log.appendFor({ resolve: onDurable, reject: onRejected }, missing);\n",
+      to: "    log.appendFor({ resolve: () => {}, reject: () => {} }, missing);\n" +
+        "    queueMicrotask(onDurable);\n",
     }, {
       file: "server/replication/leader/segment_writer.ts",
       from: "    log.appendFor(append, batch);\n",
@@ -296,8 +296,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a message is committed when it is durable on a majority of the replica set",
     edits: [{
       file: TRACKER,
-      from: "position : majorityValue(durable);",
-      to: "position : Math.max(...durable);",
+      from: "quorumPosition = majorityValue(durable);",
+      to: "quorumPosition = Math.max(...durable);",
     }],
     scenario: "laggingReplicas",
     outside: "always",
@@ -354,7 +354,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     edits: [{
       file: RECOVERY,
       from: "return { longest, mayHaveLost };",
-      to: "return { longest, mayHaveLost: needed < 0 };",
+      to: "return { longest, mayHaveLost: false };",
     }],
     scenario: "beyondPromise",
     outside: "always",
@@ -410,18 +410,18 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a fetch returns only committed messages",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "    return this.#tracker.readableOffset;",
-      to: "    return (this as { written?: number }).written ?? this.#tracker.readableOffset;",
+      from: "    return this.#tracker.readable.offset;",
+      to: "    return (this as { written?: number }).written ?? this.#tracker.readable.offset;",
     }, {
       file: "server/replication/leader/segment_writer.ts",
       from: "    this.#tracker.written(append);\n",
       to:
         "    this.#tracker.written(append);\n    Object.assign(this, { written: append.offset });\n" +
         "    const end = this.baseOffset + append.offset;\n" +
-        "    this.#context.onReadable(this.#partition, end, this.baseOffset + this.committedOffset);\n",
+        "    this.#context.onReadable(this.#partition, end, this.baseOffset + this.committed.offset);\n",
     }, {
       file: "server/replication/leader/open_segment.ts",
-      from: "    return this.#info.baseOffset + this.writer.committedOffset;",
+      from: "    return this.#info.baseOffset + this.writer.committed.offset;",
       to: "    const { committed, readableOffset } = this.writer;\n" +
         "    return this.#info.baseOffset + Math.max(committed.offset, readableOffset);",
     }],

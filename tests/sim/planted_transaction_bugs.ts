@@ -120,9 +120,9 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   stableEndAtAppend: simulated("T7: the last stable offset corresponds to the high watermark", {
     file: "server/replication/leader/open_segment.ts",
-    from: "    return this.writer.committedTransactions;",
+    from: "    return this.writer.committed.control.transactions;",
     to: "    const { firstUnstableOffset } = this.writer.control.transactions;\n" +
-      "    const known = this.writer.committedTransactions;\n" +
+      "    const known = this.writer.committed.control.transactions;\n" +
       "    return firstUnstableOffset === null ? { ...known, firstUnstableOffset } : known;",
   }),
   offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {

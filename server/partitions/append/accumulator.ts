@@ -12,7 +12,6 @@ import { listOf, ShortLivedMap } from "../../../world/mod.ts";
 import { segmentBytesOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import { BufferPool } from "./buffer_pool.ts";
-import { Completions } from "./completions.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
 
 /** Maximum size of an append that is merged into another. Above it, the copy costs more than it saves. */
@@ -38,7 +37,7 @@ export class Accumulator {
    */
   constructor(routes: Routes, earlyBytes: number = MERGED_BYTES_MAX) {
     const buffers = new BufferPool(routes.memory);
-    this.#context = { routes, buffers, completions: new Completions(), earlyBytes };
+    this.#context = { routes, buffers, earlyBytes };
   }
 
   /** Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before any `await`. */

@@ -7,7 +7,7 @@
  * | `local` | In flight on the local segment. This fast path allocates no promise. | `decided` |
  * | `early` | Like `local`, but not yet at the head of its queue. | `local`, `held`, `done` |
  * | `held` | An early append that has an outcome and waits to reach the head. | `routed`, `done` |
- * | `decided` | Has an outcome and waits for the next microtask (`completions.ts`). | `routed`, `done` |
+ * | `decided` | Has an outcome and waits for the next microtask. | `routed`, `done` |
  * | `routed` | In flight in `sendToLeader`, which forwards, waits or retries. | `done` |
  * | `done` | Its waiters were notified, or it was merged into another append. | |
  *
@@ -27,7 +27,6 @@ import { openSegmentOf } from "../../metadata/mod.ts";
 import type { BatchesWaiter, BatchResult, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
 import type { BufferPool } from "./buffer_pool.ts";
-import type { Completions } from "./completions.ts";
 import { sendToLeader } from "./forward.ts";
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
@@ -61,7 +60,6 @@ export interface TransactionalProducer {
 export interface AppendContext {
   readonly routes: Routes;
   readonly buffers: BufferPool;
-  readonly completions: Completions;
   /** Only appends above this size are sent early. */
   readonly earlyBytes: number;
 }
@@ -165,7 +163,7 @@ export class PendingAppend implements BatchesWaiter {
 
   /** Promotes an early append. It completes synchronously if possible, so one commit needs one socket write. */
   becomeHead(): void {
-    if (this.#state === "held") this.complete();
+    if (this.#state === "held") this.#complete();
     else this.#state = "local";
   }
 
@@ -225,11 +223,12 @@ export class PendingAppend implements BatchesWaiter {
     if (this.#state !== "local" && this.#state !== "early") return;
     this.#error = error;
     this.#state = this.#state === "early" ? "held" : "decided";
-    if (this.#state === "decided") this.#context.completions.defer(this);
+    // ⛔ The segment writer reports outcomes in the middle of an operation, and is not reentrant.
+    if (this.#state === "decided") Promise.resolve().then(() => this.#complete());
   }
 
   /** Handles the outcome from the local segment. */
-  complete(): void {
+  #complete(): void {
     if (this.#error === null) this.#succeed(this.results);
     else if (isNotLeading(this.#error)) this.#route();
     else this.fail(this.#error);

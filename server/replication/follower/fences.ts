@@ -56,8 +56,6 @@ export function isFenceLogName(name: string): boolean {
 export class Fences {
   readonly #store: LogStore;
   #log: Log;
-  /** ⛔ Incremented whenever a segment is fenced or becomes uncertain. */
-  additions = 0;
   readonly #found: FoundFences;
   /** Fenced segments whose fence is durable. */
   readonly #durable: Set<string>;
@@ -132,16 +130,13 @@ export class Fences {
     return [...this.#found.uncertain.values()];
   }
 
-  /** Whether the segment is fenced. Pass the log `name` if it is already known. */
-  has(target: SegmentTarget, name = logNameOf(target)): boolean {
+  /** Whether the segment with this log name is fenced. */
+  has(name: string): boolean {
     return this.#found.fenced.has(name);
   }
 
-  /** Whether the segment's local replica is uncertain. Pass the log `name` if it is already known. */
-  isUncertain(
-    target: SegmentTarget,
-    name = logNameOf(target),
-  ): boolean {
+  /** Whether the local replica with this log name is uncertain. */
+  isUncertain(name: string): boolean {
     return this.#found.uncertain.has(name);
   }
 
@@ -152,7 +147,6 @@ export class Fences {
   add(target: SegmentTarget): Promise<void> {
     const name = logNameOf(target);
     this.#found.fenced.set(name, target);
-    this.additions++;
     if (this.#durable.has(name)) return Promise.resolve();
     return this.#writing.get(name) ?? this.#write(name, target);
   }
@@ -168,7 +162,6 @@ export class Fences {
   ): Promise<void> {
     for (const target of uncertain) {
       this.#found.uncertain.set(logNameOf(target), target);
-      this.additions++;
     }
     const old = this.#logs().filter((log) => log !== this.#begun);
     const number = Number(this.#log.name.slice(LOG_PREFIX.length)) + 1;

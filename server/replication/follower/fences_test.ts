@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { logNameOf } from "../segment/mod.ts";
 import { type Durability, openLogStore } from "../../../storage/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
 import { Fences, powerLossLogName } from "./fences.ts";
@@ -28,7 +29,7 @@ Deno.test("Fences survives power losses", async () => {
   await settle(fences.add(target));
   drive.crash("lost");
   const again = await settle(open("boot 2"));
-  assert.ok(again.has(target) && !again.has({ ...target, segment: 4 }));
+  assert.ok(again.has(logNameOf(target)) && !again.has(logNameOf({ ...target, segment: 4 })));
 });
 
 Deno.test("Fences persists a power loss until the uncertain segments are determined", async () => {
@@ -47,7 +48,10 @@ Deno.test("Fences persists a power loss until the uncertain segments are determi
   assert.equal(third.hasUnclearedPowerLoss, false);
   drive.kill();
   const last = await settle(open("boot 2"));
-  assert.deepEqual([last.hasUnclearedPowerLoss, last.isUncertain(target)], [false, true]);
+  assert.deepEqual([last.hasUnclearedPowerLoss, last.isUncertain(logNameOf(target))], [
+    false,
+    true,
+  ]);
 });
 
 Deno.test("Fences uses the fsync policy at the time of the power loss, not the current setting", async () => {
@@ -97,7 +101,10 @@ Deno.test("Concurrently requested fences become durable atomically, and can be r
   const addAll = () => settle(Promise.allSettled(targets.map((each) => fences.add(each))));
   drive.fail({ op: "write", code: "NoSpace", times: 1000 });
   assert.deepEqual((await addAll()).map(({ status }) => status), Array(3).fill("rejected"));
-  assert.deepEqual([fences.fenced, targets.every((each) => fences.has(each))], [[], true]);
+  assert.deepEqual([fences.fenced, targets.every((each) => fences.has(logNameOf(each)))], [
+    [],
+    true,
+  ]);
   drive.clearFaults();
   assert.deepEqual((await addAll()).map(({ status }) => status), Array(3).fill("fulfilled"));
   drive.crash("lost");

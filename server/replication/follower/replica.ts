@@ -8,7 +8,6 @@
  */
 
 import {
-  type AppendWaiter,
   DiskFullError,
   type Durability,
   type Log,
@@ -41,6 +40,9 @@ export interface StreamedBatch extends LocatedBatch {
   transactions: TransactionSummary;
 }
 
+/** An append from a segment's leader to a follower. */
+export interface ReplicatedAppend extends Omit<SegmentTarget, "generation">, StreamedBatch {}
+
 /** A replica's log end and durable position. Positions include control records. */
 export interface ReplicaExtent {
   /** The position after the last record. */
@@ -49,40 +51,11 @@ export interface ReplicaExtent {
   durable: number;
 }
 
-/** Callbacks for the outcome of an append. ⛔ They may run inside a log store operation, and must not throw. */
-export interface ExtentWaiter {
-  resolve(extent: ReplicaExtent): void;
-  reject(error: unknown): void;
-}
-
-/** An append that is waiting to become durable in the replica's log. */
-class ReplicaAppend implements AppendWaiter {
-  /** Whether the log has accepted the records. */
-  isAccepted = false;
-
-  constructor(
-    readonly replica: Replica,
-    readonly waiter: ExtentWaiter,
-    readonly end: number,
-    readonly lengthBytes: number,
-  ) {}
-
-  resolve(): void {
-    this.replica.onDurable(this);
-  }
-
-  reject(error: unknown): void {
-    this.replica.onRejected(this, error);
-  }
-}
-
 /** Owns the log of one follower replica. Called by `Replicas`. */
 export class Replica {
   readonly partition: string;
   readonly segment: number;
-  /** The leader that this replica was last validated against. Cached by {@link Replicas}. */
-  leader = 0;
-  readonly #emit: SegmentEmitter;
+  readonly emit: SegmentEmitter;
   #log: Log | undefined;
   /** End position of this object's last append. Any later records were already in the log. */
   #appendedEnd = 0;
@@ -123,7 +96,7 @@ export class Replica {
     this.segment = parts.segment;
     this.generation = parts.generation;
     this.#durability = parts.durability;
-    this.#emit = parts.emit;
+    this.emit = parts.emit;
     this.#diskSpace = parts.diskSpace;
     this.#log = store.get(this.#name);
   }
@@ -187,61 +160,55 @@ export class Replica {
    * records come from another replica instead of the leader.
    */
   append(located: LocatedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
-    const waiter = Promise.withResolvers<ReplicaExtent>();
-    this.appendFor(waiter, located, options.copiedFrom);
-    return waiter.promise;
-  }
-
-  /** Callback form of {@link append}, since a node may follow thousands of segments. May call back synchronously. */
-  appendFor(waiter: ExtentWaiter, { batch, position }: LocatedBatch, copiedFrom?: number): void {
     // Don't await before the append: batches must be appended in arrival order.
     const log = this.#log ??= openReplicaLog(this.#store, this.#name, this.#durability);
     const start = log.endPosition;
     this.#hasRecoveredRecords ||= start !== this.#appendedEnd && start > this.#durable;
-    if (this.#hasRecoveredRecords) waiter = this.#afterOpening(waiter);
-    const known = start - position;
-    if (known < 0) return waiter.resolve(this.extent);
-    if (known >= batch.count) return pass(this.settle(), waiter);
-    const fresh = known === 0 ? batch : splitRecords(batch, known).after;
-    const append = new ReplicaAppend(this, waiter, start + fresh.count, fresh.bytes.length);
-    log.appendFor(append, fresh);
-    if (log.endPosition !== append.end) return;
-    append.isAccepted = true;
-    this.#appendedEnd = append.end;
-    this.#emitAppend(start, fresh, copiedFrom);
-  }
-
-  /** Called by `ReplicaAppend` when its records are durable. */
-  onDurable({ end, waiter }: ReplicaAppend): void {
-    if (!this.#hasRecoveredRecords) this.#durable = Math.max(this.#durable, end);
-    waiter.resolve({ end: this.#log?.endPosition ?? 0, durable: Math.max(this.#durable, end) });
-  }
-
-  /** Called by `ReplicaAppend` when it fails. */
-  onRejected({ isAccepted, lengthBytes, waiter }: ReplicaAppend, error: unknown): void {
-    // If the log never accepted the records (it was deleted, or the store has failed), there is nothing to roll back.
-    if (isAccepted) this.#emit?.({ kind: "takeBack", length: this.#log?.endPosition ?? 0 });
-    if (error instanceof DiskFullError) this.#diskSpace?.rejectedLocally(lengthBytes);
-    waiter.reject(error);
-  }
-
-  /** Wraps a waiter so that it resolves only after the recovered records are synced. */
-  #afterOpening(waiter: ExtentWaiter): ExtentWaiter {
-    // If the sync fails, the next append retries it, because a full disk may have free space by then.
-    const opening = this.#opening ??= this.settle().then(() =>
-      void (this.#hasRecoveredRecords = false)
-    )
-      .finally(() => this.#opening = null);
-    opening.catch(() => {}); // there may be no other handler
-    const resolve = async ({ durable }: ReplicaExtent) => {
-      await opening;
+    if (!this.#hasRecoveredRecords) return this.#appendMissing(log, located, options.copiedFrom);
+    const synced = this.#syncRecovered();
+    const appended = this.#appendMissing(log, located, options.copiedFrom);
+    return Promise.all([appended, synced]).then(([{ durable }]) => {
       this.#durable = Math.max(this.#durable, durable);
       return this.extent;
+    });
+  }
+
+  #appendMissing(
+    log: Log,
+    { batch, position }: LocatedBatch,
+    from: number | undefined,
+  ): Promise<ReplicaExtent> {
+    const start = log.endPosition, overlap = start - position;
+    if (overlap < 0) return Promise.resolve(this.extent);
+    if (overlap >= batch.count) return this.settle();
+    const missing = overlap === 0 ? batch : splitRecords(batch, overlap).after;
+    const end = start + missing.count, lengthBytes = missing.bytes.length;
+    const { promise, reject, resolve } = Promise.withResolvers<ReplicaExtent>();
+    let isAccepted = false;
+    const onDurable = () => {
+      if (!this.#hasRecoveredRecords) this.#durable = Math.max(this.#durable, end);
+      resolve({ end: this.extent.end, durable: Math.max(this.#durable, end) });
     };
-    return {
-      resolve: (extent) => pass(resolve(extent), waiter),
-      reject: (error) => waiter.reject(error),
+    const onRejected = (error: unknown) => {
+      // If the log never accepted the records (it was deleted, or the store has failed), there is nothing to roll back.
+      if (isAccepted) this.emit?.({ kind: "takeBack", length: this.extent.end });
+      if (error instanceof DiskFullError) this.#diskSpace?.rejectedLocally(lengthBytes);
+      reject(error);
     };
+    log.appendFor({ resolve: onDurable, reject: onRejected }, missing);
+    if (log.endPosition !== end) return promise;
+    isAccepted = true;
+    this.#appendedEnd = end;
+    if (from === undefined) this.emit?.({ kind: "replicaAppend", position: start, batch: missing });
+    else this.emit?.({ kind: "copy", position: start, batch: missing, from });
+    return promise;
+  }
+
+  /** If the sync fails, the next append retries it, because a full disk may have free space by then. */
+  #syncRecovered(): Promise<void> {
+    return this.#opening ??= this.settle()
+      .then(() => void (this.#hasRecoveredRecords = false))
+      .finally(() => this.#opening = null);
   }
 
   /** Runs `work`, which changes the log end during a recovery or after a seal. Calls run one at a time, in order. */
@@ -265,9 +232,9 @@ export class Replica {
    * copy of all records that are still needed.
    */
   async discard(): Promise<void> {
-    this.#emit?.({ kind: "discard" });
+    this.emit?.({ kind: "discard" });
     await this.#store.delete(this.#name);
-    this.#emit?.({ kind: "deleted" });
+    this.emit?.({ kind: "deleted" });
     this.#log = undefined;
     this.#durable = this.#appendedEnd = 0;
     this.#hasRecoveredRecords = false;
@@ -277,27 +244,7 @@ export class Replica {
   async truncate(position: number): Promise<void> {
     if (this.#log === undefined || this.#log.endPosition <= position) return;
     await this.#log.truncateTail(position);
-    this.#emit?.({ kind: "cut", length: position });
+    this.emit?.({ kind: "cut", length: position });
     this.#durable = Math.min(this.#durable, position);
   }
-
-  /** Emits an event for the length that is acknowledged to the leader. */
-  emitAcknowledged(length: number): void {
-    this.#emit?.({ kind: "acknowledge", length });
-  }
-
-  /** Emits an event for the length up to which copied records are durable. */
-  emitSynced(length: number): void {
-    this.#emit?.({ kind: "sync", length });
-  }
-
-  #emitAppend(position: number, batch: RecordBatch, from: number | undefined): void {
-    if (from === undefined) this.#emit?.({ kind: "replicaAppend", position, batch });
-    else this.#emit?.({ kind: "copy", position, batch, from });
-  }
-}
-
-/** Forwards the outcome of a promise to a waiter. */
-function pass(promise: Promise<ReplicaExtent>, waiter: ExtentWaiter): void {
-  promise.then((extent) => waiter.resolve(extent), (error) => waiter.reject(error));
 }

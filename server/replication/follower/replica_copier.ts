@@ -180,7 +180,7 @@ export class ReplicaCopier {
         `the local replica of segment ${segment} of ${partition} was deleted`,
       );
     }
-    replica.emitSynced(position);
+    replica.emit?.({ kind: "sync", length: position });
   }
 
   /**

@@ -10,19 +10,12 @@
 
 import { DiskFullError } from "../../../storage/mod.ts";
 import { Backoff, sleep } from "../../../world/mod.ts";
-import {
-  type BackgroundJob,
-  type PartitionKey,
-  PartitionTable,
-  segmentSubject,
-  UnavailableError,
-} from "../../common/mod.ts";
+import { type BackgroundJob, segmentSubject, UnavailableError } from "../../common/mod.ts";
 import {
   foldedRangeOf,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
-  partitionName,
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
@@ -43,7 +36,7 @@ import {
 } from "../segment/mod.ts";
 import { isRehydrating, requireSpaceToRehydrate } from "./copy_space.ts";
 import { ChunkStreams } from "./chunk_streams.ts";
-import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
+import { Replica, type ReplicaExtent, type ReplicatedAppend } from "./replica.ts";
 import {
   type CopiedSlice,
   type CopySlice,
@@ -75,16 +68,6 @@ const DELETES_MAX = 256;
  */
 export type ReplicateResponse = ReplicaExtent | "rejected" | "failed";
 
-/** The segment that a replication request is for. */
-export interface StreamTarget extends PartitionKey {
-  readonly segment: number;
-}
-
-/** Receives the response to a replication request. */
-export interface ReplicateListener {
-  onResponse(response: ReplicateResponse): void;
-}
-
 /** A fenced replica's response to a segment recovery. */
 export interface FenceResponse {
   /** Number of durable log records. */
@@ -112,26 +95,6 @@ export interface FenceResponse {
   transactions: TransactionSummary | null;
 }
 
-/** A leader's append that is waiting to become durable on the local replica. */
-class StreamedAppend implements ExtentWaiter {
-  /** @param followed The cache that held the replica when the append arrived. */
-  constructor(
-    readonly replicas: Replicas,
-    readonly listener: ReplicateListener,
-    readonly replica: Replica,
-    readonly from: number,
-    readonly followed: PartitionTable<Replica>,
-  ) {}
-
-  resolve(extent: ReplicaExtent): void {
-    this.listener.onResponse(this.replicas.responseTo(this, extent));
-  }
-
-  reject(): void {
-    this.listener.onResponse("failed");
-  }
-}
-
 /** Owns all of the node's replicas except the open segments that it leads. Called by RPC handlers and `Segments`. */
 export class Replicas {
   /** Serves the chunks that other nodes copy from this node. */
@@ -139,10 +102,6 @@ export class Replicas {
   readonly #parts: ReplicasParts;
   /** Active replicas by log name: open segments, and sealed segments that are being truncated or completed. */
   readonly #live: Map<string, Replica> = new Map();
-  /** The cache behind {@link #followedNow}, and the metadata version and fence count that it is valid for. */
-  #followed: PartitionTable<Replica> = new PartitionTable();
-  #metadataVersion: object | null = null;
-  #fenceAdditions = 0;
   readonly #unregisteredCopies: UnregisteredCopies;
   readonly #copier: ReplicaCopier;
   readonly #digests: SharedDigests;
@@ -189,7 +148,7 @@ export class Replicas {
   /** Whether the local replica of the segment is certain. Returns `unknown` before {@link start}. */
   certaintyOf(target: SegmentTarget): "certain" | "uncertain" | "unknown" {
     if (!this.#isReady) return "unknown";
-    return this.#isCertain(target) ? "certain" : "uncertain";
+    return this.#isCertain(logNameOf(target)) ? "certain" : "uncertain";
   }
 
   /** Number of replicas on the local disk. */
@@ -207,62 +166,25 @@ export class Replicas {
   /**
    * Handles a leader's append. ⛔ Responds "rejected" unless `from` leads the segment, the segment is open in local
    * metadata, and the replica is neither fenced nor uncertain. These conditions are checked again when the batch is
-   * durable. The listener is called once, possibly synchronously or inside a log store operation.
+   * durable. The bytes are copied before this returns. Never rejects.
    */
-  append(
-    from: number,
-    to: StreamTarget,
-    streamed: StreamedBatch,
-    listener: ReplicateListener,
-  ): void {
+  async append(from: number, append: ReplicatedAppend): Promise<ReplicateResponse> {
     try {
-      const followed = this.#followedNow();
-      let replica = followed.get(to.topic, to.index);
-      const isKnown = replica?.segment === to.segment && replica.leader === from &&
-        replica.log?.certain === true;
-      if (!isKnown) {
-        const target = { partition: partitionName(to.topic, to.index), segment: to.segment };
-        if (!this.#mayFollow(from, target)) return listener.onResponse("rejected");
-        followed.set(to, replica = this.#replicaOf(target));
-        replica.leader = from;
-      }
-      replica!.learnCommitted(streamed);
-      const append = new StreamedAppend(this, listener, replica!, from, followed);
+      if (!this.#mayFollow(from, append)) return "rejected";
+      const replica = this.#replicaOf(append);
+      replica.learnCommitted(append);
       // An empty batch only propagates the high watermark.
-      if (streamed.batch.count === 0) append.resolve(replica!.extent);
-      else replica!.appendFor(append, streamed);
-    } catch {
-      listener.onResponse("failed");
-    }
-  }
-
-  /**
-   * Returns the cache, by partition, of replicas that have passed {@link #mayFollow}. Running that check twice per
-   * append would dominate its cost. ⛔ Every change to metadata or fences replaces the cache. The only other input to
-   * the check is `Log.certain`, which callers must test.
-   */
-  #followedNow(): PartitionTable<Replica> {
-    const { version } = this.#parts.metadata(), { additions } = this.#parts.fences;
-    if (version === this.#metadataVersion && additions === this.#fenceAdditions) {
-      return this.#followed;
-    }
-    this.#metadataVersion = version;
-    this.#fenceAdditions = additions;
-    return this.#followed = new PartitionTable();
-  }
-
-  /** Called when an append is durable. ⛔ Repeats the checks, since the segment may have been fenced meanwhile. */
-  responseTo(
-    { followed, from, replica }: StreamedAppend,
-    extent: ReplicaExtent,
-  ): ReplicateResponse {
-    try {
-      const isKnown = followed === this.#followedNow() && replica.log?.certain === true;
-      if (!isKnown && !this.#mayFollow(from, replica)) return "rejected";
+      const extent = append.batch.count === 0 ? replica.extent : await replica.append(append);
+      return this.#acknowledge(from, replica, extent);
     } catch {
       return "failed";
     }
-    replica.emitAcknowledged(extent.durable);
+  }
+
+  /** ⛔ Repeats the checks, because the segment may have been fenced during the sync. */
+  #acknowledge(from: number, replica: Replica, extent: ReplicaExtent): ReplicateResponse {
+    if (!this.#mayFollow(from, replica)) return "rejected";
+    replica.emit?.({ kind: "acknowledge", length: extent.durable });
     return extent;
   }
 
@@ -282,11 +204,7 @@ export class Replicas {
     if (!this.#isReady) await this.#waitUntilReady();
     if (!this.#mayFollow(from, target)) return "rejected";
     const replica = this.#replicaOf(target);
-    const extent = await replica.settle();
-    // ⛔ The segment may have been fenced during the sync.
-    if (!this.#mayFollow(from, target)) return "rejected";
-    replica.emitAcknowledged(extent.durable);
-    return extent;
+    return this.#acknowledge(from, replica, await replica.settle());
   }
 
   /**
@@ -302,8 +220,7 @@ export class Replicas {
     this.#parts.onFenced(target.partition, target.segment);
     await durable;
     const replica = this.#replicaOf(target);
-    const emit = emitterOf(this.#parts.events, target);
-    emit?.({ kind: "fence" });
+    replica.emit?.({ kind: "fence" });
     const responded = replica.repair(async () => {
       const { durable } = await replica.settle();
       const { log } = replica;
@@ -321,14 +238,14 @@ export class Replicas {
         entries: replica.entries,
         bytes: (log?.payloadBytes ?? 0) - (control?.extraBytes ?? 0),
         extraBytes: control?.extraBytes ?? 0,
-        isCertain: this.#isCertain(target),
+        isCertain: this.#isCertain(logNameOf(target)),
         cursor: control && control.cursor,
         hasProducers: control === null ? mayHaveAny : control.tableAt !== null,
         hasQueues: control === null ? mayHaveAny : control.queuesAt !== null,
         listsFrom: control && control.listsFrom,
         transactions: control && control.transactions,
       };
-      emit?.({
+      replica.emit?.({
         kind: "handleFence",
         length: response.length,
         entries: response.entries,
@@ -629,7 +546,7 @@ export class Replicas {
     const replica = this.#replicaOf(target);
     // Fast path: most replicas are already complete, and a failover can seal thousands of segments.
     if (replica.isComplete(info.length!)) {
-      replica.emitSynced(info.length!);
+      replica.emit?.({ kind: "sync", length: info.length! });
       this.#live.delete(name);
       return;
     }
@@ -678,7 +595,7 @@ export class Replicas {
     if (!this.#isReady || following === "unknown") {
       throw new UnavailableError(`node ${nodeId} is not ready to replicate ${target.partition}`);
     }
-    return following === "follows" && this.#isCertain(target, name) && !fences.has(target, name);
+    return following === "follows" && this.#isCertain(name) && !fences.has(name);
   }
 
   #waitUntilReady(): Promise<void> {
@@ -688,12 +605,9 @@ export class Replicas {
     ]).then(() => void (this.#readyWait = null));
   }
 
-  #isCertain(
-    target: SegmentTarget,
-    name = logNameOf(target),
-  ): boolean {
+  #isCertain(name: string): boolean {
     const { fences, store } = this.#parts;
-    return this.#isReady && !fences.isUncertain(target, name) && (store.get(name)?.certain ?? true);
+    return this.#isReady && !fences.isUncertain(name) && (store.get(name)?.certain ?? true);
   }
 
   #replicaOf(target: SegmentTarget): Replica {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { batchOf, DiskFullError } from "../../../storage/mod.ts";
 import { nextTurn, sleep } from "../../../world/mod.ts";
 import type { StreamedBatch } from "./replica.ts";
-import { segmentLogName } from "../segment/mod.ts";
+import { logNameOf, segmentLogName } from "../segment/mod.ts";
 import {
   LEADER,
   located,
@@ -160,9 +160,9 @@ Deno.test("Fences.renew() retains the fences of unsealed segments across restart
   await holder.fences.renew([{ partition: "u", segment: 9 }], ({ segment }) => segment === 2);
   holder.drive.crash("lost");
   await holder.open();
-  assert.equal(holder.fences.has(target), true);
-  assert.equal(holder.fences.has(other), false);
-  assert.equal(holder.fences.isUncertain({ partition: "u", segment: 9 }), true);
+  assert.equal(holder.fences.has(logNameOf(target)), true);
+  assert.equal(holder.fences.has(logNameOf(other)), false);
+  assert.equal(holder.fences.isUncertain(logNameOf({ partition: "u", segment: 9 })), true);
   assert.equal(holder.fences.isCertain, true);
 });
 

@@ -6,7 +6,7 @@
 
 import type { AppendWaiter, RecordBatch } from "../../../storage/mod.ts";
 import { type Control, NO_CONTROL } from "../segment/mod.ts";
-import type { AppendEnd } from "./commit_tracker.ts";
+import type { SegmentPoint } from "./commit_tracker.ts";
 
 /** Receives the outcome of the local write. */
 interface AppendOwner {
@@ -15,17 +15,15 @@ interface AppendOwner {
 }
 
 /** An append in flight to the local and remote replicas. It is also the callback for the local log. */
-export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
+export class AcceptedAppend implements AppendWaiter, SegmentPoint {
   readonly entries: number;
   /** Whether it has messages other than a transaction marker. A full disk still accepts appends without messages. */
   hasMessages = false;
   readonly lengthBytes: number;
   firstOffset = 0;
   acceptedMs = Infinity;
-  /** `null` once the append has completed. */
-  #caller: AppendWaiter | null;
-  /** Additional waiters, from `SegmentWriter.allCommitted`. */
-  others: AppendWaiter[] | null = null;
+  /** The caller, and those of `SegmentWriter.allCommitted`. Empty once the append has completed. */
+  waiters: AppendWaiter[];
   readonly #writer: AppendOwner;
   /** The position after the append, or -1 if the log accepted nothing. */
   position = -1;
@@ -34,11 +32,10 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
   control: Control = NO_CONTROL;
   /** Deadline for the write quorum, in integer milliseconds. -1 before the local write and after the timeout. */
   deadlineMs = -1;
-  next: AcceptedAppend | null = null;
 
   constructor(writer: AppendOwner, caller: AppendWaiter, { bytes, entryCount }: RecordBatch) {
     this.#writer = writer;
-    this.#caller = caller;
+    this.waiters = [caller];
     this.entries = entryCount;
     this.lengthBytes = bytes.length;
   }
@@ -50,15 +47,13 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
 
   /** Reports success to the waiters. Only the first outcome is reported. */
   succeed(): void {
-    this.#caller?.resolve(this.firstOffset);
-    for (const other of this.others ?? NO_WAITERS) other.resolve(this.firstOffset);
-    this.#caller = this.others = null;
+    for (const waiter of this.waiters) waiter.resolve(this.firstOffset);
+    this.waiters = [];
   }
 
   fail(error: unknown): void {
-    this.#caller?.reject(error);
-    for (const other of this.others ?? NO_WAITERS) other.reject(error);
-    this.#caller = this.others = null;
+    for (const waiter of this.waiters) waiter.reject(error);
+    this.waiters = [];
   }
 
   resolve(): void {
@@ -69,5 +64,3 @@ export class AcceptedAppend implements AppendWaiter, AppendEnd<AcceptedAppend> {
     this.#writer.onNotWritten(this, error);
   }
 }
-
-const NO_WAITERS: readonly AppendWaiter[] = [];

@@ -2,20 +2,17 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { majorityOf } from "../../../raft/mod.ts";
 import { NO_CONTROL } from "../segment/mod.ts";
-import { type AppendEnd, CommitTracker } from "./commit_tracker.ts";
+import { CommitTracker, type SegmentPoint } from "./commit_tracker.ts";
 
-interface End extends AppendEnd<End> {}
-
-const at = (position: number, offset = position): End => ({
+const at = (position: number, offset = position): SegmentPoint => ({
   position,
   offset,
   bytes: 10 * offset,
   control: NO_CONTROL,
-  next: null,
 });
 
 Deno.test("CommitTracker commits complete appends that are durable on a majority", () => {
-  const tracker = new CommitTracker<End>([1, 2, 3], at(0));
+  const tracker = new CommitTracker([1, 2, 3], at(0));
   const committed = () => [tracker.committed.position, tracker.committed.offset];
   tracker.appended(at(4, 3));
   tracker.appended(at(9, 8));
@@ -30,7 +27,7 @@ Deno.test("CommitTracker commits complete appends that are durable on a majority
 });
 
 Deno.test("CommitTracker.finish() prevents further commits", () => {
-  const tracker = new CommitTracker<End>([1, 2, 3], at(0));
+  const tracker = new CommitTracker([1, 2, 3], at(0));
   tracker.appended(at(1));
   tracker.acknowledge(1, 1);
   tracker.finish();
@@ -43,7 +40,7 @@ Deno.test("CommitTracker matches a count over all replicas, and returns each com
   const step = fc.record({ replica: fc.nat(4), position: fc.integer({ min: 0, max: 20 }) });
   fc.assert(fc.property(replicas, fc.array(step), (size, steps) => {
     const ids = Array.from({ length: size }, (_, i) => i);
-    const tracker = new CommitTracker<End>(ids, at(0));
+    const tracker = new CommitTracker(ids, at(0));
     const appends = Array.from({ length: 20 }, (_, i) => at(i + 1));
     for (const append of appends) tracker.appended(append);
     const durable = ids.map(() => 0);
@@ -59,17 +56,15 @@ Deno.test("CommitTracker matches a count over all replicas, and returns each com
       assert.equal(tracker.committed.position, expected);
       while (done < Math.min(expected, durable[0]!)) {
         assert.equal(tracker.takeCompleted(), appends[done++]);
-        // A removed append references no other append.
-        if (done > 1) assert.equal(appends[done - 2]!.next, null);
       }
       assert.equal(tracker.takeCompleted(), null);
-      assert.equal(tracker.readablePosition, done);
+      assert.equal(tracker.readable.position, done);
     }
   }));
 });
 
 Deno.test("CommitTracker.retract() removes exactly the appends that the log rolled back", () => {
-  const tracker = new CommitTracker<End>([1], at(0));
+  const tracker = new CommitTracker([1], at(0));
   for (const position of [2, 4, 6]) tracker.appended(at(position));
   tracker.acknowledge(1, 2);
   tracker.retract(4);

@@ -11,7 +11,6 @@ import {
   hasAppendTime,
   logStartOffsetOf,
   openSegmentOf,
-  parsePartitionName,
   type PartitionInfo,
   segmentBytesOf,
   type SegmentInfo,
@@ -76,7 +75,7 @@ export class OpenSegment {
     this.#cursorStart = opened.control.cursor;
     this.#streams.start(context, {
       nodes: this.#info.replicas.filter((id) => id !== context.nodeId),
-      target: { ...this.#target, topic: opened.topic, index: parsePartitionName(partition).index },
+      target: this.#target,
       writer: this.writer,
       onCommitUnpropagated: () => this.#onBusy(this),
     });
@@ -114,7 +113,6 @@ export class OpenSegment {
       ? { ...NO_CONTROL, cursor: inherited, transactions }
       : decodeControl(record.payload, transactions);
     return new OpenSegment(context, partition.name, {
-      topic: partition.topic.name,
       info,
       log,
       bytesMax: segmentBytesOf(partition.topic, context.limits.bytes),
@@ -128,8 +126,8 @@ export class OpenSegment {
 
   /** Appends internal messages atomically, and resolves when they are committed. Throws like `BatchAppender.append`. */
   appendKeyedMessages(entries: KeyedMessages): Promise<unknown> {
-    const { coarseClock, values } = this.#context;
-    return this.batches.append(values.pack(entries, values.dateMs(coarseClock.nowMs())));
+    const { clock, values } = this.#context;
+    return this.batches.append(values.pack(entries, values.dateMs(clock.nowMs())));
   }
 
   /** The appender for record batches. All messages are appended through it. */
@@ -203,12 +201,12 @@ export class OpenSegment {
    * locally.
    */
   get highWatermark(): number {
-    return this.#info.baseOffset + this.writer.committedOffset;
+    return this.#info.baseOffset + this.writer.committed.offset;
   }
 
   /** The transaction state at {@link highWatermark}. */
   get transactions(): TransactionSummary {
-    return this.writer.committedTransactions;
+    return this.writer.committed.control.transactions;
   }
 
   /** The first unstable offset, or {@link highWatermark} if no transaction is open. */
@@ -255,7 +253,7 @@ export class OpenSegment {
 
   /** Whether the segment's first message is at least `ageMs` old. Call it periodically, with the wall-clock time. */
   isOlderThan(ageMs: number, nowMs: number): boolean {
-    if (this.writer.committedOffset === 0) return false;
+    if (this.writer.committed.offset === 0) return false;
     this.#filledMs = Math.min(this.#filledMs ?? nowMs, nowMs);
     return nowMs - this.#filledMs >= ageMs;
   }
@@ -428,8 +426,6 @@ export function wallStamp(clock: Clock): number {
 }
 
 interface OpenedReplica {
-  /** The topic name. All partitions share one string instance. */
-  topic: string;
   info: SegmentInfo;
   log: Log;
   /** Size at which the segment is sealed, in bytes. */

@@ -15,15 +15,9 @@ import {
   type TurnTask,
   type TurnTasks,
 } from "../../../world/mod.ts";
-import type {
-  ReplicaExtent,
-  ReplicateListener,
-  ReplicateResponse,
-  StreamedBatch,
-  StreamTarget,
-} from "../follower/mod.ts";
-import type { PartitionKey } from "../../common/mod.ts";
-import { readWholeBatches, type SegmentTarget, type TransactionSummary } from "../segment/mod.ts";
+import type { ReplicaExtent, ReplicateResponse } from "../follower/mod.ts";
+import { bisect } from "../../common/mod.ts";
+import { readWholeBatches, type SegmentTarget } from "../segment/mod.ts";
 import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { StreamWindow, type WaitingStream } from "./stream_window.ts";
@@ -59,26 +53,18 @@ export class ReplicaStreams {
     this.#tail = new TailBuffer(position, { capacityBytes: TAIL_BYTES });
   }
 
+  /** Starts a stream to each of the `nodes`. */
   start(
     { clock, limits, link, random, turn, windowOf }: SegmentContext,
-    { nodes, onCommitUnpropagated, target, writer }: {
+    { nodes, ...segment }: Pick<FeedParts, "onCommitUnpropagated" | "target" | "writer"> & {
       nodes: readonly number[];
-      target: SegmentTarget & PartitionKey;
-      writer: SegmentWriter;
-      onCommitUnpropagated: () => void;
     },
   ): void {
+    const shared = { ...segment, clock, link, random, turn, tail: this.#tail };
     this.#feeds = nodes.map((node) =>
       new ReplicaFeed({
-        clock,
-        link,
+        ...shared,
         node,
-        onCommitUnpropagated,
-        target,
-        turn,
-        writer,
-        random,
-        tail: this.#tail,
         window: windowOf(node),
         messageBytes: limits.messageBytes,
       })
@@ -131,11 +117,8 @@ export class ReplicaStreams {
 export interface FeedParts {
   /** The follower's node id. */
   node: number;
-  target: SegmentTarget & PartitionKey;
-  writer: Pick<
-    SegmentWriter,
-    "acknowledge" | "committedOffset" | "committedTransactions" | "isAwaited" | "log"
-  >;
+  target: SegmentTarget;
+  writer: Pick<SegmentWriter, "acknowledge" | "committed" | "isAwaited" | "log">;
   link: Pick<ReplicaLink, "connected" | "probe" | "send">;
   tail: TailBuffer;
   clock: Clock;
@@ -149,40 +132,6 @@ export interface FeedParts {
   onCommitUnpropagated?: () => void;
 }
 
-/** A replication request in flight. It has no records if it only propagates the high watermark. */
-class SentMessage implements StreamedBatch, ReplicateListener {
-  readonly position: number;
-  /** Cleared after sending, because a few records could pin a large read buffer. */
-  batch: RecordBatch;
-  readonly committed: number;
-  readonly transactions: TransactionSummary;
-  readonly end: number;
-  readonly lengthBytes: number;
-  /** The epoch of the stream that sent it. */
-  readonly epoch: number;
-  readonly #feed: ReplicaFeed;
-
-  /** ⛔ The high watermark and the transaction state at that offset must be sent in the same request. */
-  constructor(
-    feed: ReplicaFeed,
-    batch: RecordBatch,
-    { epoch, position, writer }: { epoch: number; position: number; writer: FeedParts["writer"] },
-  ) {
-    this.position = position;
-    this.batch = batch;
-    this.committed = writer.committedOffset;
-    this.transactions = writer.committedTransactions;
-    this.end = position + batch.count;
-    this.lengthBytes = batch.bytes.length;
-    this.epoch = epoch;
-    this.#feed = feed;
-  }
-
-  onResponse(response: ReplicateResponse): void {
-    this.#feed.onResponse(this, response);
-  }
-}
-
 /**
  * Streams one open segment to one follower until it is stopped. Owned by `ReplicaStreams`.
  *
@@ -191,17 +140,10 @@ class SentMessage implements StreamedBatch, ReplicateListener {
  * segments.
  *
  * While streaming, the feed is driven by {@link wake} and by responses, and awaits nothing. A node may write thousands
- * of segments concurrently, and each suspended async function costs a kilobyte. The feed also copies the dependencies
- * of the append path into its own fields, to avoid cache misses.
+ * of segments concurrently, and each suspended async function costs a kilobyte.
  */
-export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
-  readonly topic: string;
-  readonly index: number;
-  readonly segment: number;
-  readonly #node: number;
-  readonly #writer: FeedParts["writer"];
+export class ReplicaFeed implements TurnTask, WaitingStream {
   readonly #log: Log;
-  readonly #link: FeedParts["link"];
   readonly #window: StreamWindow;
   #isStopped = false;
   #isRejected = false;
@@ -230,13 +172,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
 
   constructor(parts: FeedParts) {
     this.#parts = parts;
-    this.topic = parts.target.topic;
-    this.index = parts.target.index;
-    this.segment = parts.target.segment;
-    this.#node = parts.node;
-    this.#writer = parts.writer;
     this.#log = parts.writer.log;
-    this.#link = parts.link;
     this.#window = parts.window ?? new StreamWindow();
   }
 
@@ -296,7 +232,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
 
   /** Whether the follower has been sent the high watermark, or is currently unreachable. */
   get isCommitPropagated(): boolean {
-    return !this.#isStreaming || this.#sentCommitted === this.#writer.committedOffset;
+    return !this.#isStreaming || this.#sentCommitted === this.#parts.writer.committed.offset;
   }
 
   /** Sends the high watermark, unless a request with records has already carried it. */
@@ -313,7 +249,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   /** Starts the stream of a new segment. It needs no probe, because the replica is empty. */
   #beginNew(): void {
     this.#isNew = false;
-    const connected = this.#link.connected(this.#node);
+    const connected = this.#parts.link.connected(this.#parts.node);
     if (connected === null) {
       this.#begin({ end: 0, durable: 0 });
       this.#reached = -1; // the follower wasn't probed
@@ -325,7 +261,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
 
   #connect(): void {
     if (this.#isStopped) return;
-    const connected = this.#link.connected(this.#node);
+    const connected = this.#parts.link.connected(this.#parts.node);
     if (connected === null) this.#probe();
     // If the node is down, thousands of feeds are waiting for it. They share one wait, because retrying in each feed
     // would saturate a CPU core.
@@ -341,12 +277,12 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   async #probe(): Promise<void> {
     if (this.#isStopped) return;
     try {
-      const extent = await this.#link.probe(this.#node, this.#parts.target);
+      const extent = await this.#parts.link.probe(this.#parts.node, this.#parts.target);
       if (this.#isStopped) return;
       this.#isRejected = extent === "rejected";
       if (typeof extent !== "string") {
         this.#begin(extent);
-        this.#writer.acknowledge(this.#node, extent.durable);
+        this.#parts.writer.acknowledge(this.#parts.node, extent.durable);
         return this.#continue();
       }
     } catch {
@@ -364,7 +300,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     const log = this.#log;
     if (end > log.endPosition) {
       throw new Error(
-        `node ${this.#node} has ${end} records in ${log.name}, but the leader has only ${log.endPosition}`,
+        `node ${this.#parts.node} has ${end} records in ${log.name}, but the leader has only ${log.endPosition}`,
       );
     }
     this.#isStuck = durable === this.#reached;
@@ -409,7 +345,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     if (this.#isReading) return; // the read in progress continues the stream
     this.#isReading = true;
     this.#wasWoken = false;
-    this.#writer.isAwaited = true;
+    this.#parts.writer.isAwaited = true;
     const epoch = this.#epoch;
     const wantedBytes = this.#maxBytes;
     this.#window.acquire(wantedBytes);
@@ -439,16 +375,22 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   #sendMessage(batch: RecordBatch): void {
-    const from = { epoch: this.#epoch, position: this.#next, writer: this.#writer };
-    const message = new SentMessage(this, batch, from);
-    this.#next = message.end;
-    this.#sentCommitted = message.committed;
-    this.#link.send(this.#node, this, message, message);
-    message.batch = NO_RECORDS;
+    const { link, node, target: { partition, segment }, writer } = this.#parts;
+    // ⛔ The high watermark and the transaction state at that offset must be sent in the same request.
+    const { control: { transactions }, offset: committed } = writer.committed;
+    // The listener doesn't reference the batch, because a few records could pin a large read buffer.
+    const position = this.#next, epoch = this.#epoch, lengthBytes = batch.bytes.length;
+    const end = this.#next = position + batch.count;
+    this.#sentCommitted = committed;
+    const append = { partition, segment, position, batch, committed, transactions };
+    link.send(node, append, (response) => this.#onResponse(response, { end, epoch, lengthBytes }));
   }
 
-  /** Called by `SentMessage`. */
-  onResponse({ end, epoch, lengthBytes }: SentMessage, response: ReplicateResponse): void {
+  /** Handles the response to a request. `lengthBytes` is 0 if it only propagated the high watermark. */
+  #onResponse(
+    response: ReplicateResponse,
+    { end, epoch, lengthBytes }: { end: number; epoch: number; lengthBytes: number },
+  ): void {
     if (lengthBytes === 0) {
       // A new stream starts when the node is reachable, and resends the high watermark.
       if (response === "failed" && epoch === this.#epoch) this.#break();
@@ -468,7 +410,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   #isLost(response: ReplicateResponse, end: number): boolean {
     this.#isRejected ||= response === "rejected";
     if (typeof response === "string") return true;
-    this.#writer.acknowledge(this.#node, response.durable);
+    this.#parts.writer.acknowledge(this.#parts.node, response.durable);
     if (response.durable > this.#reached) this.#isStuck = false;
     return response.end < end; // the follower is missing earlier records
   }
@@ -525,8 +467,8 @@ export class TailBuffer {
    * starts at that position.
    */
   from(position: number, maxBytes: number): TailSlice | null {
-    const first = this.#indexOf(position);
-    if (first === null) return null;
+    const first = this.#bisect((index) => this.#positions[index]! < position);
+    if (this.#positions[first] !== position || position === this.endPosition) return null;
     const startByte = this.#offsets[first]!;
     let last = first + 1;
     while (
@@ -540,26 +482,16 @@ export class TailBuffer {
 
   /** Drops the batches before `position`, which no follower needs. Shrinks the buffer if it is mostly empty. */
   trim(position: number): void {
-    let index = 0;
-    while (index < this.#positions.length - 1 && this.#positions[index + 1]! <= position) index++;
-    this.#drop(index);
+    this.#drop(this.#bisect((index) => this.#positions[index + 1]! <= position));
     const kept = this.#end - this.#start;
     if (kept < this.#buffer.length / 4) {
       this.#moveTo(kept === 0 ? NO_BYTES : new Uint8Array(2 * kept));
     }
   }
 
-  /** Binary search for the batch that starts at `position`. Excludes the sentinel. */
-  #indexOf(position: number): number | null {
-    let low = 0, high = this.#positions.length - 2;
-    while (low <= high) {
-      const middle = (low + high) >> 1;
-      const found = this.#positions[middle]!;
-      if (found === position) return middle;
-      if (found < position) low = middle + 1;
-      else high = middle - 1;
-    }
-    return null;
+  /** Returns the index of the first batch for which `isBefore` is false, or else that of the sentinel. */
+  #bisect(isBefore: (index: number) => boolean): number {
+    return bisect(this.#positions.length - 1, isBefore);
   }
 
   #restart(position: number): void {
@@ -592,9 +524,7 @@ export class TailBuffer {
   /** Drops batches until half of the buffer, and at least `length` bytes, are free. This keeps moves rare. */
   #dropOldest(length: number): void {
     const keep = Math.max(0, Math.min(this.#capacityBytes >> 1, this.#capacityBytes - length));
-    let index = 0;
-    while (index < this.#positions.length - 1 && this.#end - this.#offsets[index]! > keep) index++;
-    this.#drop(index);
+    this.#drop(this.#bisect((index) => this.#end - this.#offsets[index]! > keep));
   }
 
   /** Drops the oldest `count` batches. */

@@ -6,7 +6,7 @@ import { TurnTasks } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { ReplicateResponse, StreamedBatch } from "../follower/mod.ts";
 import { type FeedParts, ReplicaFeed } from "./replica_feed.ts";
-import { NO_TRANSACTIONS } from "../segment/mod.ts";
+import { NO_CONTROL } from "../segment/mod.ts";
 import { TailBuffer } from "./replica_feed.ts";
 import { STREAMED_BYTES_MAX, StreamWindow } from "./stream_window.ts";
 
@@ -27,21 +27,19 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }:
     random: NO_JITTER,
     ...parts,
     node: 2,
-    target: { partition: "t", topic: "t", index: 0, segment: 1 },
+    target: { partition: "t", segment: 1 },
     writer: {
       log,
       isAwaited: false,
-      get committedOffset() {
-        return committed();
+      get committed() {
+        return { position: 0, offset: committed(), bytes: 0, control: NO_CONTROL };
       },
-      committedTransactions: NO_TRANSACTIONS,
       acknowledge: (_node, position) => onDurable(position),
     },
     link: {
       connected,
       probe,
-      send: (_node, _target, streamed, listener) =>
-        send(streamed, (response) => listener.onResponse(response)),
+      send: (_node, append, listener) => send(append, listener),
     },
   });
 }

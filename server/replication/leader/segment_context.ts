@@ -9,12 +9,7 @@ import type { Clock, Logger, Random, TurnTasks } from "../../../world/mod.ts";
 import type { BackgroundJob } from "../../common/mod.ts";
 import type { ValueBatches } from "../../records/mod.ts";
 import type { Metadata, PartitionInfo } from "../../metadata/mod.ts";
-import type {
-  ReplicateListener,
-  ReplicateResponse,
-  StreamedBatch,
-  StreamTarget,
-} from "../follower/mod.ts";
+import type { ReplicatedAppend, ReplicateResponse } from "../follower/mod.ts";
 import type {
   DiskSpace,
   Manifests,
@@ -57,18 +52,16 @@ export interface Placement {
 /** A clock with an optional `earliestWallMs`, a lower bound of the time for computing ages (`cluster_clock.ts`). */
 export type SegmentClock = Clock & { earliestWallMs?: () => number };
 
+/** Receives a follower's response to an append. */
+export type ReplicateListener = (response: ReplicateResponse) => void;
+
 /** The leader's RPC client for the replicas on other nodes. */
 export interface ReplicaLink {
   /** Returns `null` if the node is connected, or else a promise that resolves when it is. */
   connected: (node: number) => Promise<void> | null;
   probe: (node: number, target: SegmentTarget) => Promise<ReplicateResponse>;
   /** Sends records. Calls in the same event loop turn may be batched. */
-  send: (
-    node: number,
-    target: StreamTarget,
-    streamed: StreamedBatch,
-    listener: ReplicateListener,
-  ) => void;
+  send: (node: number, append: ReplicatedAppend, listener: ReplicateListener) => void;
   producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
   queues: (node: number, target: SegmentTarget, wanted: SealedQueues) => Promise<Uint8Array>;
 }
@@ -84,8 +77,6 @@ export interface SegmentContext {
   clock: SegmentClock;
   random: Random;
   crc32c: Crc32c;
-  /** A cheaper clock for the append path. */
-  coarseClock: Clock;
   logger: Logger;
   meter: AppendMeter;
   producerBudget: ProducerBudget;

@@ -36,7 +36,6 @@ import {
   encodeTable,
   type ProducerTable,
   type SegmentEmitter,
-  type TransactionSummary,
 } from "../segment/mod.ts";
 import type { ReplicaStreams } from "./replica_feed.ts";
 import type { SegmentContext } from "./segment_context.ts";
@@ -51,7 +50,7 @@ const STALLED_DISK = `the local disk has stalled for ${DISK_STALL_MS} ms`;
 /** Dependencies that all segment writers of a node share. */
 export type WriterContext = Pick<
   SegmentContext,
-  | "coarseClock"
+  | "clock"
   | "leadershipChecks"
   | "isClusterDiskFull"
   | "leases"
@@ -176,26 +175,16 @@ export class SegmentWriter {
   }
 
   /**
-   * Like `committed.offset`, without an allocation per replication request. The same applies to the next getter.
-   */
-  get committedOffset(): number {
-    return this.#tracker.committedOffset;
-  }
-  get committedTransactions(): TransactionSummary {
-    return this.#tracker.committedTransactions;
-  }
-
-  /**
    * Number of committed messages that are written to the local log. It can lag behind `committed`, because the
    * followers may form a quorum before the local write completes.
    */
   get readableOffset(): number {
-    return this.#tracker.readableOffset;
+    return this.#tracker.readable.offset;
   }
 
   /** Whether all accepted appends are committed and written to the local log. */
   get isQuiescent(): boolean {
-    return this.#tracker.readablePosition === this.log.endPosition;
+    return this.#tracker.readable.position === this.log.endPosition;
   }
 
   /**
@@ -219,7 +208,7 @@ export class SegmentWriter {
   /** Whether {@link isDiskLagging} holds, and there has been no progress for {@link DISK_STALL_MS}. */
   get isDiskUnresponsive(): boolean {
     return this.isDiskLagging &&
-      this.#context.coarseClock.nowMs() - this.#waitingSinceMs >= DISK_STALL_MS;
+      this.#context.clock.nowMs() - this.#waitingSinceMs >= DISK_STALL_MS;
   }
 
   /** Whether the next append must wait for the log store's backlog. */
@@ -291,7 +280,7 @@ export class SegmentWriter {
    * throw or call the writer.
    */
   appendAtomically(caller: AppendWaiter, batch: RecordBatch): void {
-    this.#append(batch, caller, this.#context.coarseClock.nowMs());
+    this.#append(batch, caller);
     if (this.isFull) this.#closeNow();
   }
 
@@ -332,7 +321,7 @@ export class SegmentWriter {
    * abandons a replicated segment, so that another node becomes leader.
    */
   async #waitForStore(): Promise<void> {
-    const { coarseClock: clock, store } = this.#context;
+    const { clock, store } = this.#context;
     const { promise: over, resolve: wake } = Promise.withResolvers<void>();
     const waits = this.#storeWaits ??= new Set();
     waits.add(wake);
@@ -347,7 +336,7 @@ export class SegmentWriter {
 
   /** The state in the last control record that can be part of the sealed segment. */
   get control(): Control {
-    return this.#isSealedEarly ? this.#tracker.committed.control : this.#tracker.lastControl;
+    return this.#isSealedEarly ? this.#tracker.committed.control : this.#tracker.last.control;
   }
 
   /** Appends a move of the shared cursor. A full segment accepts it until the segment is closed. */
@@ -381,7 +370,7 @@ export class SegmentWriter {
       count: 1 + behind.count,
       entryCount: behind.entryCount,
     };
-    this.#append(batch, caller, this.#context.coarseClock.nowMs(), decodeControl(payload));
+    this.#append(batch, caller, decodeControl(payload));
     if (this.isFull) this.#closeNow();
     return caller.promise;
   }
@@ -397,9 +386,8 @@ export class SegmentWriter {
     const batch = new RecordBatchBuilder(bytes);
     for (const payload of payloads) batch.add(payload, 0, payload.length, "control");
     const caller = Promise.withResolvers<number>();
-    const nowMs = this.#context.coarseClock.nowMs();
     const control = decodeControl(payloads.at(-1)!, this.control.transactions);
-    this.#append(batch, caller, nowMs, control);
+    this.#append(batch, caller, control);
     await caller.promise;
   }
 
@@ -408,9 +396,8 @@ export class SegmentWriter {
     this.recordRollback();
     if (this.isQuiescent) return;
     if (this.#abandoned) throw new OutcomeUnknownError(this.#abandoned);
-    const last = this.#tracker.last!;
     const waiter = Promise.withResolvers<number>();
-    (last.others ??= []).push(waiter);
+    this.#tracker.waiting.at(-1)!.waiters.push(waiter);
     await waiter.promise;
   }
 
@@ -460,7 +447,7 @@ export class SegmentWriter {
 
   /** Records a follower's durable position. */
   acknowledge(replica: number, position: number): void {
-    this.#acknowledge(replica, position, null);
+    this.#acknowledge(replica, position);
     this.#maybeClosed();
   }
 
@@ -477,7 +464,7 @@ export class SegmentWriter {
         `timed out after ${REQUEST_TIMEOUT_MS} ms waiting for a write quorum of ${this.#name} ` +
           `(nodes ${this.#parts.replicas.join(", ")}): the outcome is unknown`,
       );
-    for (let next = this.#tracker.waiting; next !== null; next = next.next) {
+    for (const next of this.#tracker.waiting) {
       if (next.deadlineMs < 0 || next.deadlineMs > nowMs) continue;
       next.deadlineMs = -1; // it may still be committed
       next.fail(late());
@@ -511,19 +498,19 @@ export class SegmentWriter {
     this.#isClosed = true;
     this.#waitingSinceMs = reason === STALLED_DISK
       ? -Infinity
-      : this.#stalls.sinceMs ?? this.#context.coarseClock.nowMs();
+      : this.#stalls.sinceMs ?? this.#context.clock.nowMs();
     this.#abandoned = `the leader abandoned ${this.#name} (${reason}): the outcome is unknown`;
     this.#tracker.finish();
     let discarded: Error | undefined, unknown: Error | undefined;
     // Complete the appends now. Otherwise even the committed ones would wait for the local disk, which may be stalled.
-    for (let next = this.#tracker.waiting; next !== null; next = next.next) {
+    for (const next of this.#tracker.waiting) {
       if (end !== null && next.isBeyond(end)) {
         next.fail(
           discarded ??= new SegmentClosedError(
             `${this.#name} was sealed before this append: nothing was appended`,
           ),
         );
-      } else if (end !== null && next.position <= this.#tracker.committedPosition) {
+      } else if (end !== null && next.position <= this.#tracker.committed.position) {
         next.succeed();
       } else next.fail(unknown ??= new OutcomeUnknownError(this.#abandoned));
     }
@@ -535,8 +522,8 @@ export class SegmentWriter {
   #maybeHandleStall(nowMs: number): void {
     const stall = this.#stalls.check({
       endPosition: this.log.endPosition,
-      committedPosition: this.#tracker.committedPosition,
-      readablePosition: this.#tracker.readablePosition,
+      committedPosition: this.#tracker.committed.position,
+      readablePosition: this.#tracker.readable.position,
       isSoleReplica: this.#isSoleReplica,
       isSealedEarly: this.#isSealedEarly,
       hasLease: this.hasLease,
@@ -546,7 +533,7 @@ export class SegmentWriter {
     if (stall.action === "sealEarly") return this.#sealEarly();
     if (stall.action === "abandon") return this.abandon(stall.isLocalDisk ? STALLED_DISK : STALL);
     const error = new OutcomeUnknownError(`${STALLED_DISK}: the outcome is unknown`);
-    for (let next = this.#tracker.waiting; next !== null; next = next.next) next.fail(error);
+    for (const next of this.#tracker.waiting) next.fail(error);
   }
 
   /**
@@ -566,31 +553,32 @@ export class SegmentWriter {
    * then reject an append of that size immediately.
    */
   #markStalled(): void {
-    const first = this.#tracker.waiting;
+    const [first] = this.#tracker.waiting;
     if (first && this.isClusterDiskFull) {
       this.#context.diskSpace.rejectedByReplicas(first.lengthBytes);
     }
   }
 
-  /** @param nowMs The current time, or `null` if the caller hasn't read the clock. */
-  #acknowledge(replica: number, position: number, nowMs: number | null): void {
+  #acknowledge(replica: number, position: number): void {
     const tracker = this.#tracker;
-    const { committedPosition: before, committedTransactions, readableOffset: readable } = tracker;
+    const { committed: committedBefore, readable: readableBefore } = tracker;
     tracker.acknowledge(replica, position);
-    const length = tracker.committedPosition;
-    if (length === before && replica !== this.#context.nodeId) return;
-    if (length !== before) this.#emit?.({ kind: "commit", length });
+    const { committed } = tracker, { transactions } = committed.control;
+    if (committed !== committedBefore) this.#emit?.({ kind: "commit", length: committed.position });
+    else if (replica !== this.#context.nodeId) return;
     for (let done = tracker.takeCompleted(); done !== null; done = tracker.takeCompleted()) {
-      this.#succeed(done, nowMs ??= this.#context.coarseClock.nowMs());
+      this.#succeed(done);
     }
-    const { committedOffset, committedTransactions: transactions, readableOffset } = tracker;
-    if (readableOffset === readable && transactions === committedTransactions) return;
-    const lastStableOffset = transactions.firstUnstableOffset ?? this.baseOffset + committedOffset;
-    this.#context.onReadable(this.#partition, this.baseOffset + readableOffset, lastStableOffset);
+    const { offset } = tracker.readable;
+    if (offset === readableBefore.offset && transactions === committedBefore.control.transactions) {
+      return;
+    }
+    const lastStableOffset = transactions.firstUnstableOffset ?? this.baseOffset + committed.offset;
+    this.#context.onReadable(this.#partition, this.baseOffset + offset, lastStableOffset);
   }
 
   /** @param control The new control state, if the batch starts with a control record. */
-  #append(batch: RecordBatch, caller: AppendWaiter, acceptedMs: number, control?: Control): void {
+  #append(batch: RecordBatch, caller: AppendWaiter, control?: Control): void {
     try {
       validateAppendSize(batch);
       this.recordRollback();
@@ -600,10 +588,10 @@ export class SegmentWriter {
     const { log } = this;
     const position = log.endPosition;
     const append = new AcceptedAppend(this, caller, batch);
-    append.acceptedMs = acceptedMs;
+    append.acceptedMs = this.#context.clock.nowMs();
     append.firstOffset = log.endOffset;
     append.hasMessages = control === undefined ? batch.entryCount > 0 : hasMessages(batch);
-    append.control = control ?? this.#tracker.lastControl;
+    append.control = control ?? this.#tracker.last.control;
     log.appendFor(append, batch);
     // The log rejected the batch (the store has failed, or the batch is too large). `onNotWritten` gets the error.
     if (log.endPosition === position) return;
@@ -626,10 +614,9 @@ export class SegmentWriter {
     this.#inFlight--;
     if (this.#abandoned !== null) return append.fail(new OutcomeUnknownError(this.#abandoned));
     this.#tracker.written(append);
-    const nowMs = this.#context.coarseClock.nowMs();
-    append.deadlineMs = Math.floor(nowMs) + REQUEST_TIMEOUT_MS;
+    append.deadlineMs = Math.floor(this.#context.clock.nowMs()) + REQUEST_TIMEOUT_MS;
     this.#emit?.({ kind: "acknowledge", length: position });
-    this.#acknowledge(this.#context.nodeId, position, nowMs);
+    this.#acknowledge(this.#context.nodeId, position);
     if (this.isAwaited) {
       this.isAwaited = false;
       this.#streams?.wake();
@@ -658,11 +645,11 @@ export class SegmentWriter {
     this.#maybeClosed();
   }
 
-  #succeed(append: AcceptedAppend, nowMs: number): void {
-    const { acceptedMs, entries, lengthBytes } = append;
+  #succeed(append: AcceptedAppend): void {
+    const { clock, diskSpace, meter } = this.#context;
     if (append.hasMessages) {
-      this.#context.diskSpace.committed(lengthBytes);
-      this.#context.meter.add({ entries, lengthBytes }, nowMs - acceptedMs);
+      diskSpace.committed(append.lengthBytes);
+      meter.add(append, clock.nowMs() - append.acceptedMs);
     }
     append.succeed();
   }
@@ -673,8 +660,8 @@ export class SegmentWriter {
    */
   #recordImmediateRejection({ lengthBytes }: AcceptedAppend, error: Error): void {
     if (!(error instanceof DiskFullError)) return;
-    const { coarseClock, diskSpace } = this.#context;
-    const nowMs = coarseClock.nowMs();
+    const { clock, diskSpace } = this.#context;
+    const nowMs = clock.nowMs();
     this.#fullSinceMs ??= nowMs;
     const isSoleReplica = this.#isSoleReplica;
     if (!isSoleReplica && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;

@@ -6,7 +6,7 @@
  */
 
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
-import { CoarseClock, type Timer, TurnTasks } from "../../../world/mod.ts";
+import { type Timer, TurnTasks } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -141,7 +141,7 @@ export class Segments {
   constructor(
     context: Omit<
       SegmentContext,
-      "coarseClock" | "rolloverJob" | "values" | "turn" | "warnings" | "windowOf"
+      "rolloverJob" | "values" | "turn" | "warnings" | "windowOf"
     >,
     parts: { replicas: Replicas; fences: Fences; jobs: BackgroundJobs },
   ) {
@@ -149,7 +149,6 @@ export class Segments {
     const windows = new Map<number, StreamWindow>();
     this.#context = {
       ...context,
-      coarseClock: new CoarseClock(clock),
       values: new ValueBatches(context),
       turn: new TurnTasks(clock),
       windowOf: (node) => {
@@ -521,7 +520,7 @@ export class Segments {
     const info = openSegmentOf(partition);
     const target = { partition: partition.name, segment: info.number };
     try {
-      if (this.#fences.has(target) || !this.#mayWrite(target)) return;
+      if (this.#fences.has(logNameOf(target)) || !this.#mayWrite(target)) return;
       // The local disk is still stalled. Fail over immediately, before clients block on it.
       if (info.replicas.length > 1 && this.#isDiskUnresponsive()) {
         requestRecovery(this.#context, target);
@@ -551,7 +550,7 @@ export class Segments {
     }
     // During the open, the segment may have been fenced, or metadata may have changed. A snapshot replaces the
     // `PartitionInfo` object.
-    if (this.#fences.has(target)) this.fenced(partition.name, info.number);
+    if (this.#fences.has(logNameOf(target))) this.fenced(partition.name, info.number);
     const now = this.#context.metadata.state.partitions.get(partition.name);
     if (!now || openSegmentOf(now) !== info || !this.#isOwnedLocally(info)) {
       this.partitionChanged(partition.name, null);
@@ -583,7 +582,8 @@ export class Segments {
     const partition = metadata.state.partitions.get(target.partition);
     const open = partition && openSegmentOf(partition);
     if (
-      open?.number !== target.segment || !this.#isOwnedLocally(open) || this.#fences.has(target)
+      open?.number !== target.segment || !this.#isOwnedLocally(open) ||
+      this.#fences.has(logNameOf(target))
     ) return;
     const length = segment.writer.log.endPosition;
     emitterOf(events, target)?.({ kind: "openWriter", length });

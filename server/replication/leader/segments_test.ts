@@ -15,7 +15,6 @@ import {
   encodeCommand,
   encodeSnapshot,
   MetadataMachine,
-  partitionName,
 } from "../../metadata/mod.ts";
 import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
@@ -232,11 +231,10 @@ Deno.test("Segments propagates the high watermark once per follower, even after 
   const lone = await Lone.start({
     ...NO_LINK,
     connected: () => null,
-    send: (_node, { index, topic }, { batch, committed, position }, listener) => {
-      const partition = partitionName(topic, index);
+    send: (_node, { batch, committed, partition, position }, listener) => {
       told.set(partition, [...told.get(partition) ?? [], committed]);
       const end = position + batch.count;
-      queueMicrotask(() => listener.onResponse({ end, durable: end }));
+      queueMicrotask(() => listener({ end, durable: end }));
     },
   });
   const { clock, segments } = lone;

@@ -17,7 +17,7 @@ import {
 import { silentLogger } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../../sim/world/mod.ts";
-import { MetadataState, parsePartitionName } from "../../../server/metadata/mod.ts";
+import { MetadataState } from "../../../server/metadata/mod.ts";
 import {
   Fences,
   Replicas,
@@ -96,8 +96,7 @@ export class TestFollower {
 
   /** Delivers a replication batch from node `from`, and returns the response. */
   stream(from: number, to: typeof target, streamed: StreamedBatch): Promise<ReplicateResponse> {
-    const key = { ...parsePartitionName(to.partition), segment: to.segment };
-    return new Promise((onResponse) => this.replicas.append(from, key, streamed, { onResponse }));
+    return this.replicas.append(from, { ...to, ...streamed });
   }
 }
 

@@ -56,7 +56,7 @@ export async function openWriter(
     store,
     leases: { isValid: true } as Leases,
     leadershipChecks: { request: () => CONFIRMED },
-    coarseClock: clock,
+    clock,
     meter: fake<AppendMeter>({ add: () => {} }),
     diskSpace: {
       isFull: false,
