@@ -12,6 +12,7 @@ import {
   isLoopback,
   type Listener,
   type Logger,
+  untilAborted,
 } from "../world/mod.ts";
 import { openHttp } from "./protocols/http/mod.ts";
 import { type NodeShareSessions, openKafka, shareSessionMetrics } from "./protocols/kafka/mod.ts";
@@ -125,8 +126,8 @@ class RunningNode implements Node {
   readonly #storageQuotas: StorageQuotas;
   readonly #decompression: DecompressionBudget;
   readonly #memory: MemoryBudget;
-  readonly #machine: MetadataMachine;
-  readonly #refusals = new RejectionTracker();
+  readonly #machine = new MetadataMachine();
+  readonly #rejections = new RejectionTracker();
   readonly #dispatcher: RpcDispatcher;
   readonly #bootstrapGuard: BootstrapGuard;
   /** See `ReplicasParts.urgent`. */
@@ -176,10 +177,15 @@ class RunningNode implements Node {
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
-    this.#machine = new MetadataMachine({
-      onApplied: (index, command, { ok: isDone }) =>
-        events?.emit({ kind: "learn", index, command, isDone }),
-      onRestored: (index, state) => events?.emit(restoreEvent(index, state)),
+    this.#machine.follow((applied) => {
+      const { index, state } = this.#machine;
+      if (applied === null) events?.emit(restoreEvent(index, state));
+      else {events?.emit({
+          kind: "learn",
+          index,
+          command: applied.command,
+          isDone: applied.outcome.ok,
+        });}
     });
     this.#storageQuotas = new StorageQuotas({
       clock: world.clock,
@@ -354,9 +360,6 @@ class RunningNode implements Node {
         return services!.segments;
       },
       get backup() {
-        return services!.features.backup.report() ?? undefined;
-      },
-      get bucket() {
         return services!.features.backup.report();
       },
       get raft() {
@@ -398,7 +401,7 @@ class RunningNode implements Node {
     };
     this.#peers = new Peers({
       ...shared,
-      onRejected: (id, why) => this.#refused(id, why),
+      onRejected: (id, why) => this.#onRejected(id, why),
       onPeerPortClosed: (id) => this.#services?.detector.onPeerPortClosed(id),
     });
     this.#rpcServer = await RpcServer.listen({
@@ -610,16 +613,11 @@ class RunningNode implements Node {
   }
 
   async #waitUntilAnnounced(): Promise<void> {
-    const { clock } = this.#world;
-    const { signal } = this.#startAbort;
-    const ended = Promise.withResolvers<void>();
-    signal.addEventListener("abort", () => ended.resolve());
-    if (signal.aborted) return;
-    const isAnnounced = await withLimit(
-      clock,
-      ANNOUNCE_TIMEOUT_MS,
-      Promise.race([this.#services!.membership.announced(), ended.promise]),
+    const announced = untilAborted(
+      [this.#startAbort.signal],
+      this.#services!.membership.announced(),
     );
+    const isAnnounced = await withLimit(this.#world.clock, ANNOUNCE_TIMEOUT_MS, announced);
     if (!isAnnounced) {
       // ⛔ The node may have missed the creation of the first user.
       const isClosed = !this.#passwords.areNeeded && !this.#identity.hadUsers;
@@ -630,12 +628,12 @@ class RunningNode implements Node {
   }
 
   /** Handles a rejection by a peer. Stops this node if the rejection is permanent. */
-  #refused(from: number, refusal: Rejection): void {
+  #onRejected(from: number, rejection: Rejection): void {
     if (this.#rejection || this.#stopping) return;
-    if (refusal.code === RejectionCode.otherDisk && refusal.isAuthenticated) {
+    if (rejection.code === RejectionCode.otherDisk && rejection.isAuthenticated) {
       this.#services?.raftLeadership.stepDownIfRejected().catch(() => {});
     }
-    const why = this.#refusals.record(from, refusal, {
+    const why = this.#rejections.record(from, rejection, {
       hasContactedMajority: (this.#raft?.quorumContactMs() ?? Infinity) < Infinity,
       isServing: this.#isServing,
       nowMs: this.#world.clock.nowMs(),
@@ -644,7 +642,7 @@ class RunningNode implements Node {
   }
 
   /** Handles this node's removal from the cluster. A serving node shuts down gracefully, and a starting one fails. */
-  #removed(): void {
+  #onRemoved(): void {
     if (!this.#isServing) return this.#rejectDirectory(removedText(this.nodeId));
     this.#logger.log("warn", removedText(this.nodeId));
     this.stop();
@@ -695,7 +693,7 @@ class RunningNode implements Node {
   #nodesChanged(change: Change | null): void {
     const { nodes, removed } = this.#machine.state;
     if (removed.has(this.#identity.incarnation)) {
-      this.#removed();
+      this.#onRemoved();
       return;
     }
     const own = nodes.get(this.nodeId);
@@ -735,11 +733,13 @@ class RunningNode implements Node {
     this.#resolveStopped(failure);
   }
 
+  get #hasAvailablePeer(): boolean {
+    return this.#services!.liveness.availableNodes().some((id) => id !== this.nodeId);
+  }
+
   /** Controlled shutdown: transfers leadership to other nodes, if there are any, while still serving clients. */
   async #handOver(): Promise<void> {
-    if (!this.#services) return;
-    const others = this.#services.liveness.availableNodes().filter((id) => id !== this.nodeId);
-    if (others.length === 0) return;
+    if (!this.#services || !this.#hasAvailablePeer) return;
     await this.#services.availability.announceStop();
     const { clock } = this.#world;
     const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.segments.handOver());
@@ -750,17 +750,9 @@ class RunningNode implements Node {
 
   /** Transfers the leadership that this node gained while it drained its clients. */
   async #handOverRemaining(): Promise<void> {
-    if (
-      !this.#services || this.#services.liveness.availableNodes().every((id) => id === this.nodeId)
-    ) {
-      return;
-    }
-    await withLimit(
-      this.#world.clock,
-      LAST_HANDOVER_TIMEOUT_MS,
-      this.#services.segments.handOver({ isLast: true }),
-    )
-      .catch(() => {});
+    if (!this.#services || !this.#hasAvailablePeer) return;
+    const transfer = this.#services.segments.handOver({ isLast: true });
+    await withLimit(this.#world.clock, LAST_HANDOVER_TIMEOUT_MS, transfer).catch(() => {});
     await this.#services.availability.awaitDrained();
   }
 

@@ -190,7 +190,7 @@ export class Services {
     const leases = this.#leases = new Leases({ ...base, quorumContactMs });
     const leadershipChecks = new LeadershipChecks({
       clock,
-      isAlone: () => raft.isSoleVoter,
+      isSoleVoter: () => raft.isSoleVoter,
       readIndex: () => raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS }),
     });
     const diskSpace = new DiskSpace({ ...base, availability });
@@ -236,7 +236,7 @@ export class Services {
       },
       onSealing: (partition) => queues.leader.handOver(partition),
     }, { replicas, fences, jobs });
-    const link = recoveryLink(nodeId, calls, replicas);
+    const link = recoveryLink(base, { others: calls, own: replicas });
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());
     const failover = this.#failover = new Failover({
       ...base,
@@ -251,7 +251,7 @@ export class Services {
       segments,
       joinTransaction: (join) => transactions.calls.transactionCalls.join(join),
     });
-    const watermarkWatcher = new WatermarkWatcher(routes, clock);
+    const watermarkWatcher = new WatermarkWatcher(routes);
     const takeovers = new Takeovers({
       ...base,
       watermarkWatcher,

@@ -10,7 +10,6 @@ import type { Address, Listener, Logger, World } from "../world/mod.ts";
 import type { MemoryBudget } from "./common/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type { BucketWorld } from "./features/backup/feature.ts";
-import type { BackupStatus } from "./features/backup/mod.ts";
 import type { BackgroundJobs } from "./common/mod.ts";
 import type { CleanerThread } from "./features/compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
@@ -67,8 +66,6 @@ export interface NodeInspection {
   /** The ids of the Raft voters. During a configuration change, it has those of both configurations. */
   voters: readonly number[];
   readonly raft: RaftStatus;
-  /** `undefined` if the node has no bucket. */
-  readonly backup: BackupStatus | undefined;
   /** `null` if the node has no bucket. */
-  readonly bucket: BucketReport | null;
+  readonly backup: BucketReport | null;
 }

@@ -23,8 +23,12 @@ export class SharedTimers {
     this.#clock = clock;
   }
 
-  /** Runs `task` once, at least `delayMs` from now. Each task must be a distinct function object. */
+  /**
+   * Runs `task` once, at least `delayMs` from now. A short delay gets a precise timer of its own. Each task must be a
+   * distinct function object.
+   */
   after(delayMs: number, task: () => void): Timer {
+    if (delayMs < 2 * RESOLUTION_MS) return this.#clock.after(delayMs, task);
     const nowMs = this.#clock.nowMs();
     const due = Math.ceil((nowMs + delayMs) / RESOLUTION_MS);
     let tasks = this.#tasks.get(due);

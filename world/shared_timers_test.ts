@@ -26,12 +26,12 @@ Deno.test("SharedTimers skips a task that another due task cancels, and runs the
   const clock = new SimClock();
   const shared = new SharedTimers(clock);
   const ran: string[] = [];
-  shared.after(10, () => {
+  shared.after(110, () => {
     ran.push("first");
     second.cancel();
   });
-  const second = shared.after(10, () => ran.push("second"));
-  shared.after(10, () => ran.push("third"));
-  await clock.runFor(100);
+  const second = shared.after(110, () => ran.push("second"));
+  shared.after(110, () => ran.push("third"));
+  await clock.runFor(200);
   assert.deepEqual(ran, ["first", "third"]);
 });

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
-import { LeaderCounts } from "../metadata/leader_counts.ts";
+import { Counts } from "../common/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import { UsableNodes } from "./usable_nodes.ts";
 
 Deno.test("UsableNodes includes an unreachable node only if its partitions could have failed over", () => {
   let nowMs = 0;
-  const leads = new LeaderCounts();
+  const leads = new Counts<number>();
   const lead = (leader: number, replicas: number[]) => {
     leads.add(leader);
     return { segments: [{ leader, replicas, count: null }] };

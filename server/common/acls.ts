@@ -5,10 +5,10 @@
  */
 
 /** An ACL operation. `read`, `write`, `delete` and `alter` imply `describe`. */
-export type Operation = "read" | "write" | "create" | "delete" | "alter" | "describe";
+export type Operation = typeof OPERATIONS[number];
 
 /** An ACL resource type. `transaction` is a transactional id. */
-export type Resource = "topic" | "group" | "cluster" | "transaction";
+export type Resource = typeof RESOURCES[number];
 
 /** An ACL that allows an operation on a resource. There are no deny rules. */
 export interface AclBinding {
@@ -42,16 +42,9 @@ export const NO_QUOTA: Quota = {
 };
 
 /** All ACL operations. Metadata stores an operation as its index in this list. */
-export const OPERATIONS: readonly Operation[] = [
-  "read",
-  "write",
-  "create",
-  "delete",
-  "alter",
-  "describe",
-];
+export const OPERATIONS = ["read", "write", "create", "delete", "alter", "describe"] as const;
 /** All ACL resource types. Metadata stores a type as its index in this list. */
-export const RESOURCES: readonly Resource[] = ["topic", "group", "cluster", "transaction"];
+export const RESOURCES = ["topic", "group", "cluster", "transaction"] as const;
 /** The principal of unauthenticated clients. Its ACLs also apply to all users. No user can have this name. */
 export const ANONYMOUS = "anonymous";
 /** The naming rule, for error messages. */

@@ -285,12 +285,6 @@ export class BackgroundJob {
     return this.#failures.get(subject);
   }
 
-  /** The failure that put the job into the `failing` state, if any. */
-  get failure(): JobFailure | undefined {
-    const [subject] = this.#failing;
-    return subject === undefined ? undefined : this.#failures.get(subject);
-  }
-
   /**
    * Whether the next attempt for a subject must wait. After the n-th consecutive failure the backoff is
    * `stepMs` × (2^(n − 1) − 1), so the first retry is not delayed. The exponent is at most `doublingsMax`.

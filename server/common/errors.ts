@@ -154,17 +154,6 @@ export class OffsetOutOfRangeError extends Error {
   override readonly name = "OffsetOutOfRangeError";
 }
 
-/** The offset is below the log start offset. The message was deleted by a request or by retention. */
-export class TrimmedError extends OffsetOutOfRangeError {
-  readonly firstOffset: number;
-  constructor(entry: { topic: string; offset: number; firstOffset: number }) {
-    super(
-      `offset ${entry.offset} of ${entry.topic} is below the log start offset ${entry.firstOffset}`,
-    );
-    this.firstOffset = entry.firstOffset;
-  }
-}
-
 /** The offset belongs to a deleted topic, and a new topic has the same name. */
 export class TopicRecreatedError extends OffsetOutOfRangeError {
   constructor(topic: string) {
@@ -262,7 +251,7 @@ export const ERRORS = ([
   number: FIRST_APPLICATION_CODE + number,
   code,
   words,
-  types: types as readonly (abstract new (...given: never[]) => Error)[],
+  types: types as readonly (abstract new (...args: never[]) => Error)[],
 }));
 const INTERNAL = ERRORS[1]!;
 

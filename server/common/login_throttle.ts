@@ -81,14 +81,15 @@ export class LoginThrottle {
   readonly #hosts = new BoundedMap<string, Host>(HOSTS_MAX);
   /** Keyed by host and user, and ordered by last attempt. */
   readonly #attempts = new BoundedMap<string, Attempts>(ATTEMPTS_MAX);
-  #count = 0;
+  /** Number of failed logins since the process started. */
+  count = 0;
   #loggedCount = 0;
   #isLogPaused = false;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_authentication_failures_total: counter(
         "Number of failed authentications by clients and nodes.",
-        () => this.#count,
+        () => this.count,
       ),
     }),
   ];
@@ -97,11 +98,6 @@ export class LoginThrottle {
     this.#clock = parts.clock;
     this.#logger = parts.logger;
     this.#random = parts.random;
-  }
-
-  /** Number of failed logins since the process started. */
-  get count(): number {
-    return this.#count;
   }
 
   /**
@@ -175,7 +171,7 @@ export class LoginThrottle {
 
   /** Records a failed login. */
   recordFailure(connection: Pick<Connection, "remote">, user?: string): void {
-    this.#count++;
+    this.count++;
     const name = networkOf(connection);
     const nowMs = this.#clock.nowMs();
     if (user !== undefined) {
@@ -202,13 +198,13 @@ export class LoginThrottle {
     this.#logger.log("warn", "authentication failed", {
       host,
       fromHost: count,
-      sinceLastLine: this.#count - this.#loggedCount,
+      sinceLastLine: this.count - this.#loggedCount,
     });
-    this.#loggedCount = this.#count;
+    this.#loggedCount = this.count;
     this.#isLogPaused = true;
     this.#clock.after(LOG_EVERY_MS, () => {
       this.#isLogPaused = false;
-      if (this.#count > this.#loggedCount) this.#log();
+      if (this.count > this.#loggedCount) this.#log();
     });
   }
 }

@@ -11,6 +11,7 @@ export * from "./bounded_map.ts";
 export * from "./call_errors.ts";
 export * from "./concurrency.ts";
 export * from "./config.ts";
+export * from "./counts.ts";
 export * from "./errors.ts";
 export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";

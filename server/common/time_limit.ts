@@ -14,12 +14,6 @@ export function withLimit(
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(limitMs, () => resolve(false));
-    work.then(() => {
-      timer.cancel();
-      resolve(true);
-    }, (error) => {
-      timer.cancel();
-      reject(error);
-    });
+    work.then(() => resolve(true), reject).finally(() => timer.cancel());
   });
 }

@@ -5,6 +5,8 @@
  * @module
  */
 
+import { Counts } from "../common/mod.ts";
+
 /** Maximum number of queue tombstones in a cluster. Each uses up to about 1 KB. */
 export const DELETED_QUEUES_MAX = 5000;
 
@@ -22,7 +24,7 @@ export interface DeletedQueue {
 export class DeletedQueues {
   /** In deletion order. */
   readonly #all: Map<string, DeletedQueue> = new Map();
-  readonly #countByOwner: Map<string, number> = new Map();
+  readonly #countByOwner = new Counts<string>();
 
   /** Returns the tombstones, oldest first. Adding them in this order reproduces the state. */
   values(): DeletedQueue[] {
@@ -40,10 +42,10 @@ export class DeletedQueues {
   add(queue: DeletedQueue): void {
     this.remove(queue.topic, queue.name);
     this.#all.set(keyOf(queue.topic, queue.name), queue);
-    this.#count(queue.owner, 1);
+    this.#countByOwner.add(queue.owner, 1);
     if (this.#all.size <= DELETED_QUEUES_MAX) return;
-    const most = Math.max(...this.#countByOwner.values());
-    const oldest = this.#all.values().find(({ owner }) => this.#countByOwner.get(owner) === most)!;
+    const most = this.#countByOwner.max;
+    const oldest = this.#all.values().find(({ owner }) => this.#countByOwner.of(owner) === most)!;
     this.remove(oldest.topic, oldest.name);
   }
 
@@ -51,7 +53,7 @@ export class DeletedQueues {
     const queue = this.find(topic, name);
     if (queue === undefined) return;
     this.#all.delete(keyOf(topic, name));
-    this.#count(queue.owner, -1);
+    this.#countByOwner.add(queue.owner, -1);
   }
 
   /** Drops the tombstones of a deleted topic. A re-created topic has no old messages to redeliver. */
@@ -59,12 +61,6 @@ export class DeletedQueues {
     for (const queue of this.#all.values()) {
       if (queue.topic === topic) this.remove(topic, queue.name);
     }
-  }
-
-  #count(owner: string, change: number): void {
-    const count = (this.#countByOwner.get(owner) ?? 0) + change;
-    if (count === 0) this.#countByOwner.delete(owner);
-    else this.#countByOwner.set(owner, count);
   }
 }
 

@@ -15,18 +15,13 @@ import { topicOfPartition } from "./partition_name.ts";
 /** Called for each change. `null` means that a snapshot was installed, so anything may have changed. */
 export type ChangeListener = (change: Change | null) => void;
 
-/** An encoded command from the Raft log, and the changes that it made. */
+/** A command from the Raft log, and its effects. */
 export interface AppliedCommand {
   readonly index: number;
   readonly bytes: Uint8Array;
+  readonly command: Command;
+  readonly outcome: Outcome;
   readonly changes: readonly Change[];
-}
-
-/** Observes each applied command, before the listeners are notified. */
-export interface MachineWatch {
-  onApplied: (index: number, command: Command, outcome: Outcome) => void;
-  /** Called when a snapshot has replaced the state up to `index`. */
-  onRestored: (index: number, state: MetadataState) => void;
 }
 
 /** Bounds below which all segments are closed: sealed, deleted by retention, or deleted with their topic. */
@@ -46,17 +41,12 @@ export class MetadataMachine implements StateMachine {
   readonly #followers: Set<(applied: AppliedCommand | null) => void> = new Set();
   /** Captures of the current state for the snapshots that are being encoded. */
   readonly #captures: Set<StateCapture> = new Set();
-  readonly #watch: MachineWatch | undefined;
   /** Raft index of the last applied command. */
   #index = 0;
   /** Closed segments according to the latest durable snapshot. */
   #durable: Ended = { open: new Map(), topics: new Map(), firstMin: 0 };
   /** Closed segments according to a snapshot that is still being written. */
   #pending: { index: number; ended: Ended } | null = null;
-
-  constructor(watch?: MachineWatch) {
-    this.#watch = watch;
-  }
 
   /** The state after the last applied command. Callers must not modify it. */
   get state(): MetadataState {
@@ -96,8 +86,7 @@ export class MetadataMachine implements StateMachine {
     this.#index = index;
     for (const capture of this.#captures) capture.onCommand(command);
     const outcome = this.#state.apply(command, changes);
-    this.#watch?.onApplied(index, command, outcome);
-    for (const follower of this.#followers) follower({ index, bytes, changes });
+    for (const follower of this.#followers) follower({ index, bytes, command, outcome, changes });
     for (const change of changes) this.#notify(change);
     return outcome;
   }
@@ -133,7 +122,6 @@ export class MetadataMachine implements StateMachine {
     this.#captures.clear();
     this.#index = index;
     this.#pending = { index, ended: endedBy(this.#state) };
-    this.#watch?.onRestored(index, this.#state);
     for (const follower of this.#followers) follower(null);
     this.#notify(null);
   }

@@ -26,7 +26,6 @@ import {
   type Peers,
   PeerUnavailableError,
   RAW,
-  RemoteError,
   rpc,
   type RpcCaller,
   serve,
@@ -188,12 +187,9 @@ export class Metadata {
         throw isSent ? timeoutError(options.timeoutMs) : noLeaderError(options.timeoutMs);
       }
       try {
-        const outcome = await this.#proposeOnce(bytes, timeoutMs);
-        if (outcome === "unanswered") isSent = true;
-        else if (outcome !== "no leader") {
-          if (!outcome.ok) throw new RejectedError(outcome.reason);
-          return;
-        }
+        const response = await this.#proposeOnce(bytes, timeoutMs);
+        if (response?.rejection === null) return;
+        if (response !== null) throw new RejectedError(response.rejection);
       } catch (error) {
         if (error instanceof RejectedError) throw error;
         if (!(error instanceof PeerUnavailableError)) isSent = true;
@@ -211,6 +207,10 @@ export class Metadata {
     // ⛔ Validate first. A malformed command can't be removed from the Raft log, and would block the state machine on
     // every node.
     decodeCommand(command);
+    return await this.#appendToLog(command, timeoutMs);
+  }
+
+  async #appendToLog(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     const { index, result } = await this.#raft.propose(command, { timeoutMs });
     const outcome = result as Outcome;
     return { index, rejection: outcome.ok ? null : outcome.reason };
@@ -245,32 +245,19 @@ export class Metadata {
     this.#waiters.wakeAll();
   }
 
-  #proposeOnce(
-    bytes: Uint8Array,
-    timeoutMs: number,
-  ): Promise<Outcome | "no leader" | "unanswered"> {
-    if (!this.#raft.isLeader) return this.#forwardProposal(bytes, timeoutMs);
-    return this.#raft.propose(bytes, { timeoutMs }).then(
-      ({ result }) => result as Outcome,
-      (error) => error instanceof RaftOutcomeUnknownError ? "unanswered" : "no leader",
-    );
-  }
-
-  async #forwardProposal(
-    bytes: Uint8Array,
-    timeoutMs: number,
-  ): Promise<Outcome | "no leader" | "unanswered"> {
-    const { leader, id } = this.#raft.status;
-    if (leader === null || leader === id) return "no leader";
-    try {
-      const response = await METADATA_RPC.propose.call(this.#peers, leader, bytes, { timeoutMs });
-      if (response === null) return "no leader";
-      await this.#raft.waitApplied(response.index, { timeoutMs });
-      return response.rejection === null ? { ok: true } : { ok: false, reason: response.rejection };
-    } catch (error) {
-      if (error instanceof RemoteError) return "unanswered";
-      throw error;
+  /** Resolves with `null` if there is no leader. Unless the error is a `PeerUnavailableError`, a failure is ambiguous. */
+  async #proposeOnce(bytes: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
+    if (this.#raft.isLeader) {
+      return await this.#appendToLog(bytes, timeoutMs).catch((error) => {
+        if (error instanceof RaftOutcomeUnknownError) throw error;
+        return null;
+      });
     }
+    const { leader, id } = this.#raft.status;
+    if (leader === null || leader === id) return null;
+    const response = await METADATA_RPC.propose.call(this.#peers, leader, bytes, { timeoutMs });
+    if (response !== null) await this.#raft.waitApplied(response.index, { timeoutMs });
+    return response;
   }
 }
 

@@ -17,7 +17,6 @@ export * from "./dead_letter_topics.ts";
 export * from "./folded_fields.ts";
 export * from "./partition_info.ts";
 export * from "./folds.ts";
-export type { LeaderCounts } from "./leader_counts.ts";
 export * from "./dead_letter_setting_changes.ts";
 export * from "./machine.ts";
 export * from "./metadata.ts";

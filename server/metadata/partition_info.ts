@@ -5,9 +5,8 @@
  */
 
 import type { Durability } from "../../storage/common/mod.ts";
-import type { SettingValues } from "../common/mod.ts";
+import type { Counts, SettingValues } from "../common/mod.ts";
 import type { SegmentSize } from "./folded_fields.ts";
-import type { LeaderCounts } from "./leader_counts.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
@@ -58,6 +57,9 @@ export interface SegmentInfo {
   /** Set only if this entry is a folded range. See `folds.ts`. */
   readonly manifest?: ManifestInfo;
 }
+
+/** The number of open segments that each node leads. It is maintained incrementally, so that no rollover scans. */
+export type LeaderCounts = Counts<number>;
 
 /** The metadata of a topic. */
 export interface TopicInfo {

@@ -8,18 +8,13 @@ import { type Clock, SharedTimers } from "../../world/mod.ts";
 
 type Wake = () => void;
 
-/** Timeouts below this value use a precise timer. Longer ones share coarse timers, and may fire slightly late. */
-const SHORT_MS = 100;
-
 /** Waiters by partition. Each is woken by the partition's next change or by its timeout. */
 export class PartitionWaiters {
-  readonly #clock: Clock;
   /** Shared, because requests for thousands of partitions may be waiting for one failed node. */
   readonly #timers: SharedTimers;
   readonly #byPartition: Map<string, Set<Wake>> = new Map();
 
   constructor(clock: Clock) {
-    this.#clock = clock;
     this.#timers = new SharedTimers(clock);
   }
 
@@ -35,7 +30,7 @@ export class PartitionWaiters {
         }
         resolve();
       };
-      const timer = (timeoutMs < SHORT_MS ? this.#clock : this.#timers).after(timeoutMs, wake);
+      const timer = this.#timers.after(timeoutMs, wake);
       waiting.add(wake);
     });
   }

@@ -5,7 +5,7 @@
  */
 
 import { assert } from "../../world/mod.ts";
-import { bisect, TrimmedError } from "../common/mod.ts";
+import { bisect, OffsetOutOfRangeError } from "../common/mod.ts";
 import type { FoldedRange, PartitionInfo, SegmentInfo } from "./partition_info.ts";
 
 /** Returns the partition's only open segment. A recovery may be sealing it. */
@@ -54,19 +54,22 @@ export function logStartOffsetOf(partition: PartitionInfo): number {
   return Math.max(partition.segments[0]!.baseOffset, partition.deleteRecordsOffset);
 }
 
+/** @throws {OffsetOutOfRangeError} if the offset is below the log start offset. */
+export function requireRetained(partition: PartitionInfo, offset: number): void {
+  const first = logStartOffsetOf(partition);
+  if (offset >= first) return;
+  throw new OffsetOutOfRangeError(
+    `offset ${offset} is below the log start offset ${first} of ${partition.name}`,
+  );
+}
+
 /**
  * Returns the segment or the folded range that contains the offset. Future offsets belong to the open segment.
  *
- * @throws {TrimmedError} if the offset is below the log start offset.
+ * @throws {OffsetOutOfRangeError} if the offset is below the log start offset.
  */
 export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo {
-  if (offset < logStartOffsetOf(partition)) {
-    throw new TrimmedError({
-      topic: partition.name,
-      offset,
-      firstOffset: logStartOffsetOf(partition),
-    });
-  }
+  requireRetained(partition, offset);
   const { segments } = partition;
   // An empty segment has the same base offset as its successor, so find the last match.
   return segments[bisect(segments.length, (at) => segments[at]!.baseOffset <= offset) - 1]!;

@@ -25,6 +25,7 @@ import {
   u32,
   u64,
 } from "../../world/mod.ts";
+import { Counts } from "../common/mod.ts";
 import {
   acls,
   credentials,
@@ -36,7 +37,6 @@ import {
   topicSettings,
 } from "./command.ts";
 import { segmentSize } from "./folded_fields.ts";
-import { LeaderCounts } from "./leader_counts.ts";
 import type {
   AbortedIn,
   CompactionInfo,
@@ -65,18 +65,38 @@ const STEP_BYTES = 16 * 1024;
 /** Dictionary that maps node epochs and bucket prefixes to indexes. Thousands of segments share a few values. */
 type Epochs = Map<string, number>;
 
+function setOf<Item>(item: Field<Item>): Field<Set<Item>> {
+  return mapped(list(item), { from: (set) => [...set], to: (items) => new Set(items) });
+}
+
+function mapOf<Key, Value>(key: Field<Key>, value: Field<Value>): Field<Map<Key, Value>> {
+  return mapped(list(struct({ key, value })), {
+    from: (map) => Array.from(map, ([key, value]) => ({ key, value })),
+    to: (entries) => new Map(entries.map(({ key, value }) => [key, value])),
+  });
+}
+
+/** A map whose keys are derived from its values. */
+function keyedBy<Key, Value>(
+  keyOf: (value: Value) => Key,
+  value: Field<Value>,
+): Field<Map<Key, Value>> {
+  return mapped(list(value), {
+    from: (map) => [...map.values()],
+    to: (values) => new Map(values.map((each) => [keyOf(each), each])),
+  });
+}
+
 /** The cluster-wide fields at the start of a snapshot. */
 const HEAD = struct({
-  /** Deleted topics, each with the first segment number to use if it is re-created. */
-  deleted: list(struct({ topic: string, next: u32 })),
+  deleted: mapOf(string, u32),
   firstSegmentMin: u32,
-  nodes: list(nodeInfo),
-  draining: list(u32),
-  declaredLost: list(u32),
+  nodes: keyedBy(({ id }) => id, nodeInfo),
+  draining: setOf(u32),
+  declaredLost: setOf(u32),
   expectedNodes: u32,
-  /** The incarnations of removed nodes. */
-  removed: list(string),
-  nodeSettings: list(struct({ node: u32, settings: topicSettings })),
+  removed: setOf(string),
+  nodeSettings: mapOf(u32, topicSettings),
   secret: struct({ generation: u32, rotation: bytes, isDue: bool }),
   backup: struct<BackupHistory>({
     suffix: string,
@@ -139,8 +159,11 @@ const COMPACTION: Field<CompactionInfo | null> = orNull(struct<CompactionInfo>({
 const USERS = struct({
   lastVersion: u64,
   secret: bytes,
-  users: list(struct<UserInfo>({ name: string, version: u64, credentials, quota })),
-  acls: list(struct({ name: string, acls })),
+  byName: keyedBy(
+    ({ name }) => name,
+    struct<UserInfo>({ name: string, version: u64, credentials, quota }),
+  ),
+  acls: mapOf(string, acls),
 });
 
 const QUEUES = struct({
@@ -210,26 +233,9 @@ export function* encodeSnapshotInSteps(
 /** Encodes everything except the topics. */
 function encodeHead(state: MetadataState): ByteWriter {
   const writer = new ByteWriter();
-  const { byName, lastVersion, secret } = state.users;
   writer.u8(state.format);
-  HEAD.write(writer, {
-    deleted: [...state.deleted].map(([topic, next]) => ({ topic, next })),
-    firstSegmentMin: state.firstSegmentMin,
-    nodes: [...state.nodes.values()],
-    draining: [...state.draining],
-    declaredLost: [...state.declaredLost],
-    expectedNodes: state.expectedNodes,
-    removed: [...state.removed],
-    nodeSettings: [...state.nodeSettings].map(([node, settings]) => ({ node, settings })),
-    secret: state.secret,
-    backup: state.backup,
-  });
-  USERS.write(writer, {
-    lastVersion,
-    secret,
-    users: [...byName.values()],
-    acls: [...state.users.acls].map(([name, acls]) => ({ name, acls })),
-  });
+  HEAD.write(writer, state);
+  USERS.write(writer, state.users);
   const { byId, lastId, settings } = state.queues;
   QUEUES.write(writer, {
     lastId,
@@ -315,21 +321,8 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   const reader = new ByteReader(bytes);
   const state = new MetadataState();
   state.format = readFormat(reader, "snapshot");
-  const head = HEAD.read(reader);
-  for (const { next, topic } of head.deleted) state.deleted.set(topic, next);
-  state.firstSegmentMin = head.firstSegmentMin;
-  state.backup = head.backup;
-  state.secret = { ...head.secret, rotation: head.secret.rotation.slice() };
-  for (const node of head.nodes) state.nodes.set(node.id, node);
-  state.expectedNodes = head.expectedNodes;
-  for (const id of head.draining) state.draining.add(id);
-  for (const id of head.declaredLost) state.declaredLost.add(id);
-  for (const incarnation of head.removed) state.removed.add(incarnation);
-  for (const { node, settings } of head.nodeSettings) state.nodeSettings.set(node, settings);
-  const { lastVersion, acls, secret, users } = USERS.read(reader);
-  Object.assign(state.users, { lastVersion, secret });
-  for (const user of users) state.users.byName.set(user.name, user);
-  for (const { name, acls: ofName } of acls) state.users.acls.set(name, ofName);
+  Object.assign(state, HEAD.read(reader));
+  Object.assign(state.users, USERS.read(reader));
   const { deleted, lastId, queues, settings } = QUEUES.read(reader);
   for (const queue of deleted) state.queues.deleted.add(queue);
   state.queues.lastId = lastId;
@@ -358,7 +351,7 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const { state } = context;
   const fields = TOPIC.read(reader);
   const { topicEpoch, name } = fields;
-  const topic: TopicInfo = { ...fields, partitions: [], leads: new LeaderCounts() };
+  const topic: TopicInfo = { ...fields, partitions: [], leads: new Counts() };
   state.topics.set(name, topic);
   const count = reader.u32();
   for (let index = 0; index < count; index++) {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { SettingValues } from "../common/mod.ts";
+import { Counts, type SettingValues } from "../common/mod.ts";
 import type { Change, Outcome } from "./outcome.ts";
 import {
   endOfSegment,
@@ -30,9 +30,9 @@ import {
 import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyFold } from "./folds.ts";
 import { applyImport } from "./imports.ts";
-import { LeaderCounts } from "./leader_counts.ts";
 import { otherDiskText, removedText } from "./node_rejections.ts";
 import {
+  type LeaderCounts,
   NO_ABORTED_TRANSACTIONS,
   type PartitionInfo,
   type SegmentInfo,
@@ -81,7 +81,7 @@ export class MetadataState {
   /** The partitions of all topics, by partition name. */
   readonly partitions: Map<string, PartitionInfo> = new Map();
   /** Number of partitions that each node leads. */
-  readonly leads: LeaderCounts = new LeaderCounts();
+  readonly leads: LeaderCounts = new Counts();
   /** Partition quota usage by topic owner. */
   readonly shares: Shares = new Shares(CLUSTER_PARTITIONS_MAX);
   /** Deleted topics, oldest first. The value is the first segment number to use if the topic is re-created. */
@@ -239,7 +239,7 @@ export class MetadataState {
       settings,
       owner,
       partitions: [],
-      leads: new LeaderCounts(),
+      leads: new Counts(),
     };
     this.topics.set(topic.name, topic);
     this.#openPartitions(topic, partitions, changes);

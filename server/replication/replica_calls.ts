@@ -228,25 +228,6 @@ export class ReplicaCalls implements ReplicaLink {
     return REPLICA_RPC.queues.call(this.#peers, node, { target: logOf(target), ...wanted });
   }
 
-  fence(node: number, target: SegmentTarget): Promise<FenceResponse> {
-    return REPLICA_RPC.fence.call(this.#peers, node, target);
-  }
-
-  complete(
-    node: number,
-    target: SegmentTarget,
-    source: { from: number; end: number },
-  ): Promise<void> {
-    return REPLICA_RPC.completeReplica.call(this.#peers, node, {
-      target: logOf(target),
-      ...source,
-    });
-  }
-
-  copySlice(node: number, target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
-    return REPLICA_RPC.copySlice.call(this.#peers, node, { target: logOf(target), ...slice });
-  }
-
   /** @throws {RemoteCorruptionError} if the remote replica is corrupt. */
   async digest(node: number, target: SegmentTarget): Promise<Digest> {
     if (node === BUCKET) return await openStoredLog(this.#storedLogs, target).digest();
@@ -320,18 +301,27 @@ function failRead(error: Error): never {
   throw new RemoteCorruptionError(error.message, { cause: error });
 }
 
+/** The requests that recovery, repair and compaction send to replicas, including the local one. */
+export interface RepairLink extends RecoveryLink, Pick<ReplicaCalls, "digest"> {
+  copySlice(node: number, target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice>;
+}
+
 /** Routes the requests of recovery and repair to the local replica or to remote ones. */
 export function recoveryLink(
-  nodeId: number,
-  others: ReplicaCalls,
-  own: Replicas,
-): RecoveryLink & Pick<ReplicaCalls, "copySlice" | "digest"> {
+  { nodeId, peers }: { nodeId: number; peers: Peers },
+  { others, own }: { others: ReplicaCalls; own: Replicas },
+): RepairLink {
   return {
     copySlice: (node, target, slice) =>
-      node === nodeId ? own.copySlice(target, slice) : others.copySlice(node, target, slice),
+      node === nodeId
+        ? own.copySlice(target, slice)
+        : REPLICA_RPC.copySlice.call(peers, node, { target: logOf(target), ...slice }),
     digest: (node, target) => node === nodeId ? own.digest(target) : others.digest(node, target),
-    fence: (node, target) => node === nodeId ? own.fence(target) : others.fence(node, target),
+    fence: (node, target) =>
+      node === nodeId ? own.fence(target) : REPLICA_RPC.fence.call(peers, node, target),
     complete: (node, target, source) =>
-      node === nodeId ? own.complete(target, source) : others.complete(node, target, source),
+      node === nodeId
+        ? own.complete(target, source)
+        : REPLICA_RPC.completeReplica.call(peers, node, { target: logOf(target), ...source }),
   };
 }

@@ -353,8 +353,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "if too few replicas are certain, the possible loss is reported",
     edits: [{
       file: RECOVERY,
-      from: "return { longest, mayHaveLost };",
-      to: "return { longest, mayHaveLost: false };",
+      from: "return { longest, mayHaveLost, responses };",
+      to: "return { longest, mayHaveLost: false, responses };",
     }],
     scenario: "beyondPromise",
     outside: "always",
@@ -418,7 +418,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to:
         "    this.#tracker.written(append);\n    Object.assign(this, { written: append.offset });\n" +
         "    const end = this.baseOffset + append.offset;\n" +
-        "    this.#context.onReadable(this.#partition, end, this.baseOffset + this.committed.offset);\n",
+        "    this.#context.onReadable(this.#parts.partition, end, this.baseOffset + this.committed.offset);\n",
     }, {
       file: "server/replication/leader/open_segment.ts",
       from: "    return this.#info.baseOffset + this.writer.committed.offset;",

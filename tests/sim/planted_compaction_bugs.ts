@@ -121,7 +121,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     situation("isolated node serves"),
     {
       file: "server/partitions/routing/routes.ts",
-      from: "return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;",
+      from: "return this.clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;",
       to: "return ageMsMax < 0;",
     },
   ),

@@ -31,7 +31,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   endFromLease: foundIn("rejected", "a leader confirms its high watermark with a majority", {
     file: "server/replication/leader/leadership_check.ts",
-    from: "if (isAlone()) return CONFIRMED;",
+    from: "if (isSoleVoter()) return CONFIRMED;",
     to: "if (clock) return CONFIRMED;",
   }),
   kafkaEndNotConfirmed: foundIn(

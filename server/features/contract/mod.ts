@@ -23,7 +23,7 @@ import type { Change, Metadata, MetadataMachine, NodeInfo } from "../../metadata
 import type { Metrics } from "../../metrics/mod.ts";
 import type { RangeCache, Routes, Takeovers, WatermarkWatcher } from "../../partitions/mod.ts";
 import type { StorageQuotas } from "../../quotas/mod.ts";
-import type { AppendMeter, recoveryLink, Segments } from "../../replication/mod.ts";
+import type { AppendMeter, RepairLink, Segments } from "../../replication/mod.ts";
 import type { Endpoints, Peers } from "../../rpc/mod.ts";
 
 /** Everything that a feature adds to a node. */
@@ -83,7 +83,7 @@ export interface NodeContext extends BaseContext {
   readonly liveness: Liveness;
   readonly placer: Placer;
   readonly segments: Segments;
-  readonly link: ReturnType<typeof recoveryLink>;
+  readonly link: RepairLink;
   readonly routes: Routes;
   readonly watermarkWatcher: WatermarkWatcher;
   readonly takeovers: Takeovers;

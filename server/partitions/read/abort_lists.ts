@@ -4,7 +4,7 @@
  * @module
  */
 
-import { bool, string, struct, u32, u64 } from "../../../world/mod.ts";
+import { bool, nextTurn, string, struct, u32, u64 } from "../../../world/mod.ts";
 import { bisect, RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
 import { isHole, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
@@ -110,7 +110,7 @@ export async function findAborts(
     });
     // Loading from the bucket may take hundreds of sequential requests. They continue in the background.
     const isLeft = source.isNonBlocking && source.replicas.length === 0 &&
-      await Promise.race([reading, routes.nextTurn().then(() => true)]);
+      await Promise.race([reading, nextTurn(routes.clock).then(() => true)]);
     if (isLeft) throw new WouldBlockError(reading.catch(() => {}));
     await reading;
   }

@@ -15,6 +15,7 @@ import {
   logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
+  requireRetained,
   segmentAt,
   type SegmentInfo,
 } from "../../metadata/mod.ts";
@@ -275,11 +276,7 @@ function validateOffset(partition: PartitionInfo, offset: number): void {
   if (offset > Number.MAX_SAFE_INTEGER) {
     throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition.name}`);
   }
-  const first = logStartOffsetOf(partition);
-  if (offset >= first) return;
-  throw new OffsetOutOfRangeError(
-    `offset ${offset} is below the log start offset ${first} of ${partition.name}`,
-  );
+  requireRetained(partition, offset);
 }
 
 /**

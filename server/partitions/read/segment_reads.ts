@@ -6,6 +6,7 @@
  */
 
 import { OutOfRangeError } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
 import {
   errorCodeOf,
   READ_BYTES_MAX,
@@ -78,18 +79,18 @@ export async function awaitLocalReplica(
   request: ReadRequest & BlockingMode,
   lagMsMax: number,
 ): Promise<LocatedMessages> {
-  for (const startMs = routes.nowMs();;) {
+  for (const startMs = routes.clock.nowMs();;) {
     try {
       return await readLocalReplica(routes, request);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      const localEnd = routes.segments.heldMessageCount(request), nowMs = routes.nowMs();
+      const localEnd = routes.segments.heldMessageCount(request), nowMs = routes.clock.nowMs();
       const missing = { offset: request.offset, localEnd, nowMs };
       // Other readers can restart the shared measurement, so this read's own wait counts too.
       const lagMs = Math.max(routes.followed.lagMs(logNameOf(request), missing), nowMs - startMs);
       if (lagMs >= lagMsMax) throw error;
       const pauseMs = Math.min(Math.max(lagMs / 2, RETRY_MS.min), RETRY_MS.max);
-      const retry = new Promise<void>((resolve) => routes.after(pauseMs, resolve));
+      const retry = sleep(routes.clock, pauseMs);
       if (request.isNonBlocking && lagMs >= NON_BLOCKING_LAG_MS_MAX) {
         throw new WouldBlockError(retry);
       }

@@ -101,8 +101,7 @@ function nodeWithPendingWrites() {
     ...newReadMemory(),
     followed: new FollowedSegments(),
     segments: { mustHold, heldMessageCount: () => log.endOffset, emitterOf: () => undefined },
-    nowMs: () => clock.nowMs(),
-    after: (delayMs: number, task: () => void) => clock.after(delayMs, task),
+    clock,
   });
   /** Resolves with the outcome and the duration of a read that may wait for 100 ms. */
   const read = async ({ offset = 0, segment = 1 } = {}) => {

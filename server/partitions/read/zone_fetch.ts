@@ -6,6 +6,7 @@
  * @module
  */
 
+import { withLimit } from "../../common/mod.ts";
 import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { viewOf, visibleEndOffsetOf } from "../routing/watermarks.ts";
 import { emptyFetchAt } from "./fetch.ts";
@@ -118,7 +119,7 @@ export class ZoneFetch {
   /** Queries the leaders of the partitions that {@link emptyFetchFrom} has handled since the last call. */
   queryLeaders(): void {
     if (this.#unsent.length === 0) return;
-    this.#sentMs = this.#parts.routes.nowMs();
+    this.#sentMs = this.#parts.routes.clock.nowMs();
     for (const requested of Map.groupBy(this.#unsent, ([, { leader }]) => leader).values()) {
       const call: Promise<void> = this.#query(new Map(requested)).finally(() =>
         this.#calls.delete(call)
@@ -131,12 +132,9 @@ export class ZoneFetch {
   /** Resolves when all leaders have responded, or `ageMsMax` after the RPCs were sent. */
   async awaitLeaders(ageMsMax: number): Promise<void> {
     const { routes } = this.#parts;
-    const leftMs = this.#sentMs + ageMsMax - routes.nowMs();
+    const leftMs = this.#sentMs + ageMsMax - routes.clock.nowMs();
     if (this.#calls.size === 0 || leftMs <= 0) return;
-    const timeout = Promise.withResolvers<void>();
-    const timer = routes.after(leftMs, timeout.resolve);
-    await Promise.race([Promise.all(this.#calls), timeout.promise]);
-    timer.cancel();
+    await withLimit(routes.clock, leftMs, Promise.all(this.#calls));
   }
 
   /** Whether the leader of that epoch has confirmed its high watermark since the request arrived. */
@@ -165,7 +163,7 @@ export class ZoneFetch {
       if (reported?.segment === followed.number && reported.mayBeEnd) {
         followed.onConfirmed({ highWatermark: reported.next, transactions: reported.transactions });
         requested.isConfirmed = true;
-      } else followed.onUnconfirmed(routes.nowMs());
+      } else followed.onUnconfirmed(routes.clock.nowMs());
     }
   }
 }

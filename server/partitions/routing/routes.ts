@@ -5,8 +5,9 @@
  * @module
  */
 
-import { Backoff, type Clock, nextTurn, type Random, type Timer } from "../../../world/mod.ts";
+import { Backoff, type Clock, type Random } from "../../../world/mod.ts";
 import {
+  Counts,
   type JoinTransaction,
   type MemoryBudget,
   NotLeaderError,
@@ -88,33 +89,32 @@ interface LeaderCall<T> {
 
 /** Counts the in-flight forwarded requests to each node. A controlled shutdown waits for them to drain. */
 export class ForwardedRequests {
-  readonly #counts: Map<number, number> = new Map();
-  #waiting: { node: number; resolve: () => void }[] = [];
+  readonly #counts = new Counts<number>();
+  readonly #drains: Map<number, PromiseWithResolvers<void>> = new Map();
 
   begin(node: number): void {
-    this.#counts.set(node, (this.#counts.get(node) ?? 0) + 1);
+    this.#counts.add(node);
   }
 
   end(node: number): void {
-    const left = this.#counts.get(node)! - 1;
-    if (left > 0) return void this.#counts.set(node, left);
-    this.#counts.delete(node);
-    if (this.#waiting.length === 0) return;
-    const over = this.#waiting.filter((waiting) => waiting.node === node);
-    this.#waiting = this.#waiting.filter((waiting) => waiting.node !== node);
-    for (const { resolve } of over) resolve();
+    this.#counts.add(node, -1);
+    if (this.#counts.of(node) > 0) return;
+    this.#drains.get(node)?.resolve();
+    this.#drains.delete(node);
   }
 
   /** Resolves when no request to the node is in flight. */
   drained(node: number): Promise<void> {
-    if (!this.#counts.has(node)) return Promise.resolve();
-    return new Promise((resolve) => this.#waiting.push({ node, resolve }));
+    if (this.#counts.of(node) === 0) return Promise.resolve();
+    if (!this.#drains.has(node)) this.#drains.set(node, Promise.withResolvers());
+    return this.#drains.get(node)!.promise;
   }
 }
 
 /** A node's router for partition requests. It also holds the dependencies that the append and read paths share. */
 export class Routes {
   readonly nodeId: number;
+  readonly clock: Clock;
   readonly segments: Segments;
   readonly peers: Peers;
   readonly topicIds: TopicIds;
@@ -127,7 +127,6 @@ export class Routes {
   readonly cache: RangeCache;
   readonly forwarded: ForwardedRequests = new ForwardedRequests();
   readonly #metadata: Metadata;
-  readonly #clock: Clock;
   readonly #random: Random;
   readonly #startMs: number;
   /** Disconnected nodes that requests are waiting for. */
@@ -151,25 +150,12 @@ export class Routes {
     this.memory = parts.memory;
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
-    this.#clock = parts.clock;
+    this.clock = parts.clock;
     this.#random = parts.random;
     this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
     this.buffers = new ReadBuffers(parts.clock);
     this.cache = parts.cache;
     this.#startMs = parts.clock.nowMs();
-  }
-
-  nowMs(): number {
-    return this.#clock.nowMs();
-  }
-
-  after(delayMs: number, task: () => void): Timer {
-    return this.#clock.after(delayMs, task);
-  }
-
-  /** Yields to the event loop. */
-  nextTurn(): Promise<void> {
-    return nextTurn(this.#clock);
   }
 
   /** Returns the partition from local metadata, without a refresh. */
@@ -191,7 +177,7 @@ export class Routes {
     const { max, min } = METADATA_AGE_MS;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.settings);
     const ageMsMax = Math.min(Math.max(tombstoneMs / 2, min), max);
-    return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;
+    return this.clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;
   }
 
   /** Checks after a failed read whether the segment's log was replaced. Refreshes metadata, which may be stale. */
@@ -210,7 +196,7 @@ export class Routes {
   /** Whether any segment may be marked to fail fast. Only a successful {@link callLeader} clears a mark early. */
   get hasUnavailable(): boolean {
     const { lastMs } = this.#unavailable;
-    return lastMs > -Infinity && this.#clock.nowMs() - lastMs < UNAVAILABLE_FOR_MS;
+    return lastMs > -Infinity && this.clock.nowMs() - lastMs < UNAVAILABLE_FOR_MS;
   }
 
   /** Resolves at the next change of the partition's metadata, or after `timeoutMs`. */
@@ -236,7 +222,7 @@ export class Routes {
     attempt: Attempt<T>,
     { isRead }: { isRead: boolean } = { isRead: false },
   ): Promise<T> {
-    const deadlineMs = this.#clock.nowMs() + REQUEST_TIMEOUT_MS;
+    const deadlineMs = this.clock.nowMs() + REQUEST_TIMEOUT_MS;
     const call = { partition, attempt, isRead, deadlineMs };
     const known = this.partitionNow(partition);
     if (known === undefined) return this.#callAgain(call, null);
@@ -271,7 +257,7 @@ export class Routes {
     for (let failures = 1;; failures++) {
       const now = this.partitionNow(partition);
       if (last !== null && now && openSegmentOf(now) === last) {
-        const sinceMs = this.#clock.nowMs() - (this.#unavailableFor(isRead).get(last) ?? -Infinity);
+        const sinceMs = this.clock.nowMs() - (this.#unavailableFor(isRead).get(last) ?? -Infinity);
         if (sinceMs < UNAVAILABLE_FOR_MS || !this.#mayHaveMajority(last)) {
           throw unavailable(
             partition,
@@ -282,9 +268,9 @@ export class Routes {
         await this.#changeFor(partition, last.leader, { failures, deadlineMs });
       }
       const segment = openSegmentOf(await this.mustFindPartition(partition));
-      const timeoutMs = deadlineMs - this.#clock.nowMs();
+      const timeoutMs = deadlineMs - this.clock.nowMs();
       if (timeoutMs <= 0) {
-        this.#unavailableFor(isRead).set(segment, this.#unavailable.lastMs = this.#clock.nowMs());
+        this.#unavailableFor(isRead).set(segment, this.#unavailable.lastMs = this.clock.nowMs());
         throw unavailable(
           partition,
           segment,
@@ -321,13 +307,13 @@ export class Routes {
         if (this.peers.isConnected(leader)) this.#metadata.wakeAll();
       });
     }
-    const leftMs = Math.max(0, deadlineMs - this.#clock.nowMs());
+    const leftMs = Math.max(0, deadlineMs - this.clock.nowMs());
     return this.#metadata.changeOf(partition, Math.min(DISCONNECTED_RETRY_MS, leftMs));
   }
 
   /** Whether there was recent contact with a majority of the replicas. Both appends and recovery need a majority. */
   #mayHaveMajority({ replicas }: SegmentInfo): boolean {
-    const sinceMs = this.#clock.nowMs() - REQUEST_TIMEOUT_MS;
+    const sinceMs = this.clock.nowMs() - REQUEST_TIMEOUT_MS;
     if (this.#startMs > sinceMs) return true; // just started, so contact times are incomplete
     const reachable = replicas.filter((id) =>
       id === this.nodeId || this.peers.lastContactMs(id) > sinceMs

@@ -28,8 +28,6 @@ import type { Metrics } from "../../metrics/mod.ts";
  * long after its last fetch ends, because clients usually fetch again soon.
  */
 const REMOTE_POLL_MS = 5000;
-/** Timeouts below this value use a precise timer. Longer ones share coarse timers, and may fire slightly late. */
-const SHORT_MS = 100;
 /** Backoff after a failed RPC, unless metadata changes first, in milliseconds. */
 const RETRY_MS = 50;
 /** Maximum number of concurrent long polls to other nodes. Each uses one RPC slot of its connection. */
@@ -121,7 +119,6 @@ class WatchedPartition {
 /** Owns a node's waiting fetches, and the long polls to remote leaders that serve them. */
 export class WatermarkWatcher {
   readonly #routes: Routes;
-  readonly #clock: Clock;
   /** Shared, because a tailing consumer starts a new wait after each message. */
   readonly #timers: SharedTimers;
   /** The watched partitions for `read_committed` and `read_uncommitted`, respectively. */
@@ -141,10 +138,9 @@ export class WatermarkWatcher {
     },
   ];
 
-  constructor(routes: Routes, clock: Clock) {
+  constructor(routes: Routes) {
     this.#routes = routes;
-    this.#clock = clock;
-    this.#timers = new SharedTimers(clock);
+    this.#timers = new SharedTimers(routes.clock);
   }
 
   get isClosed(): boolean {
@@ -158,19 +154,14 @@ export class WatermarkWatcher {
     return size;
   }
 
-  /** Waits until the partition has a committed message at `offset`, or the timeout. The partition must exist. */
-  wait(partition: string, offset: number, timeoutMs: number): WatermarkWait {
-    return this.waitForAny([{ partition, offset }], timeoutMs);
-  }
-
-  /** Like {@link wait}, for the first of several partitions. */
+  /** Waits until any of the partitions has a committed message at its offset, or the timeout. They must exist. */
   waitForAny(
     targets: readonly DataWaitTarget[],
     timeoutMs: number,
     options?: DataWaitOptions,
   ): WatermarkWait {
     const wait = new WatermarkWait(options);
-    if (wait.followsLeaders && this.#clock.nowMs() < this.#shortWaitsUntilMs) {
+    if (wait.followsLeaders && this.#routes.clock.nowMs() < this.#shortWaitsUntilMs) {
       wait.isLast = true;
       timeoutMs = Math.min(timeoutMs, POST_FAILOVER_WAIT_MS);
     }
@@ -178,13 +169,13 @@ export class WatermarkWatcher {
       if (!wait.hasEnded) wait.add(this.#watch(partition, isUncommitted), offset);
     }
     if (this.#isClosed) wait.cancel();
-    if (!wait.hasEnded) wait.arm(timeoutMs < SHORT_MS ? this.#clock : this.#timers, timeoutMs);
+    if (!wait.hasEnded) wait.arm(this.#timers, timeoutMs);
     return wait;
   }
 
   /** Called on a failover. Ends the waits of clients that follow leaders, and shortens their next waits. */
   shortenWaits(): void {
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#routes.clock.nowMs();
     const wasWaitShortened = nowMs < this.#shortWaitsUntilMs;
     this.#shortWaitsUntilMs = nowMs + POST_FAILOVER_PERIOD_MS;
     if (wasWaitShortened) return;

@@ -38,7 +38,7 @@ class Bench {
           this.#answer(decodeField(readOpenRequest, body)),
       },
     };
-    this.watermarkWatcher = new WatermarkWatcher(fake<Routes>(routes), this.clock);
+    this.watermarkWatcher = new WatermarkWatcher(fake<Routes>({ ...routes, clock: this.clock }));
   }
 
   /** A partition with one open segment, its first. */
@@ -81,13 +81,13 @@ function isDone(wait: WatermarkWait): () => boolean {
   return () => isDone;
 }
 
-Deno.test("WatermarkWatcher.wait() ignores the cached end offset of another segment", async () => {
+Deno.test("WatermarkWatcher.waitForAny() ignores the cached end offset of another segment", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 1000 });
-  const old = isDone(bench.watermarkWatcher.wait("t", 1000, 30_000));
+  const old = isDone(bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 1000 }], 30_000));
   await bench.clock.runFor(10);
   bench.make("t", { leader: HERE, end: 0 });
-  const fresh = isDone(bench.watermarkWatcher.wait("t", 0, 30_000));
+  const fresh = isDone(bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 0 }], 30_000));
   await bench.clock.runFor(10);
   assert.deepEqual([old(), fresh()], [true, false]);
   bench.watermarkWatcher.onNewData("t", 1);
@@ -98,7 +98,7 @@ Deno.test("WatermarkWatcher.wait() ignores the cached end offset of another segm
 Deno.test("WatermarkWatcher wakes all waiters when the leader has no lease", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
-  const done = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
+  const done = isDone(bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 5 }], 30_000));
   await bench.clock.runFor(6000);
   assert.equal(done(), false);
   bench.isNetworkIsolated = true;
@@ -126,15 +126,15 @@ Deno.test("WatermarkWatcher.waitForAny() resolves when any partition has new dat
 Deno.test("WatermarkWatcher detects data that arrived while there were no waiters", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
-  bench.watermarkWatcher.wait("t", 5, 30_000).cancel();
-  const first = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
+  bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 5 }], 30_000).cancel();
+  const first = isDone(bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 5 }], 30_000));
   await bench.clock.runFor(10);
   bench.watermarkWatcher.onNewData("t", 6);
   await bench.clock.runFor(10);
   assert.equal(first(), true);
   bench.watermarkWatcher.onNewData("t", 7);
   const [known, awaitNewData] = [6, 7].map((at) =>
-    isDone(bench.watermarkWatcher.wait("t", at, 30_000))
+    isDone(bench.watermarkWatcher.waitForAny([{ partition: "t", offset: at }], 30_000))
   );
   await bench.clock.runFor(1);
   assert.deepEqual([known!(), awaitNewData!()], [true, false]);
@@ -143,11 +143,11 @@ Deno.test("WatermarkWatcher detects data that arrived while there were no waiter
 Deno.test("WatermarkWatcher wakes a waiter that starts after the leader has lost its lease", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
-  const first = bench.watermarkWatcher.wait("t", 5, 30_000);
+  const first = bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 5 }], 30_000);
   await bench.clock.runFor(10);
   first.cancel();
   bench.isNetworkIsolated = true;
-  const done = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
+  const done = isDone(bench.watermarkWatcher.waitForAny([{ partition: "t", offset: 5 }], 30_000));
   await bench.clock.runFor(10);
   assert.equal(done(), true);
 });
@@ -157,7 +157,9 @@ Deno.test("WatermarkWatcher limits its pending requests, and polls for the other
   const waits: (() => boolean)[] = [];
   for (let i = 0; i < REMOTE_POLLS_MAX + 100; i++) {
     bench.make(`t${i}`, { leader: THERE, end: 5 });
-    waits.push(isDone(bench.watermarkWatcher.wait(`t${i}`, 5, 30_000)));
+    waits.push(
+      isDone(bench.watermarkWatcher.waitForAny([{ partition: `t${i}`, offset: 5 }], 30_000)),
+    );
   }
   await bench.clock.runFor(4000);
   assert.equal(bench.mostWaiting, REMOTE_POLLS_MAX);

@@ -54,90 +54,92 @@ export function isFenceLogName(name: string): boolean {
 
 /** Owns a node's fence log, and the in-memory sets of fenced and uncertain segments. */
 export class Fences {
+  /** Whether there was a possible power loss, and the uncertain segments aren't recorded yet. Cleared by `renew()`. */
+  hasUnclearedPowerLoss: boolean;
+  /**
+   * Whether topics with the default durability synced each append before the power loss. ⛔ Don't use the current
+   * setting instead, because the operator may have changed it in response to that power loss.
+   */
+  readonly wasSynced: boolean;
+  /** False if the loaded fences couldn't be synced because the disk was full. Reset by `renew()`. */
+  isWritten = true;
   readonly #store: LogStore;
   #log: Log;
-  readonly #found: FoundFences;
+  /** Keyed by log name. A segment is added as soon as its fence is requested. */
+  readonly #fenced: Map<string, SegmentTarget> = new Map();
+  readonly #uncertain: Map<string, SegmentTarget> = new Map();
   /** Fenced segments whose fence is durable. */
-  readonly #durable: Set<string>;
+  readonly #durable: Set<string> = new Set();
   readonly #writing: Map<string, Promise<void>> = new Map();
   /** The fences that the next microtask writes as one batch. */
   #next: { batch: RecordBatchBuilder; names: string[]; written: Promise<void> } | null = null;
   /** A log created by a `renew()` that failed on a full disk. The next call reuses it. */
   #begun: Log | null = null;
 
-  private constructor(store: LogStore, log: Log, found: FoundFences) {
+  private constructor(store: LogStore, log: Log) {
     this.#store = store;
     this.#log = log;
-    this.#found = found;
-    this.#durable = new Set(found.fenced.keys());
+    const powerLosses = powerLossLogsOf(store).map(({ name }) => name);
+    this.hasUnclearedPowerLoss = powerLosses.length > 0;
+    this.wasSynced = !powerLosses.includes(UNSYNCED);
   }
 
   /** Loads all fences. If the disk is full, `isWritten` is false until `renew()` succeeds. */
   static async open(store: LogStore): Promise<Fences> {
-    const powerLosses = powerLossLogsOf(store).map(({ name }) => name);
-    const found: FoundFences = {
-      fenced: new Map(),
-      uncertain: new Map(),
-      hasUnclearedPowerLoss: powerLosses.length > 0,
-      wasSynced: !powerLosses.includes(UNSYNCED),
-      isWritten: true,
-    };
-    const logs = store.list().filter(({ name }) => name.startsWith(LOG_PREFIX));
-    for (const log of logs) await readFences(log, found);
-    const log = logs.at(-1) ?? store.create(`${LOG_PREFIX}1`, { durability: "each" });
+    const logs = fenceLogsOf(store);
+    const last = logs.at(-1) ?? store.create(`${LOG_PREFIX}1`, { durability: "each" });
+    const fences = new Fences(store, last);
+    for (const log of logs) await fences.#load(log);
     try {
       // The recovered records may exist only in the page cache. Sync them before relying on them.
-      for (const each of logs) await each.sync();
+      for (const log of logs) await log.sync();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       // A possible power loss is detected again on the next start, because the log store couldn't write its first
       // index either.
-      found.isWritten = false;
+      fences.isWritten = false;
     }
-    return new Fences(store, log, found);
+    return fences;
   }
 
-  /** Whether there was a possible power loss, and the uncertain segments aren't recorded yet. Cleared by `renew()`. */
-  get hasUnclearedPowerLoss(): boolean {
-    return this.#found.hasUnclearedPowerLoss;
-  }
-
-  /**
-   * Whether topics with the default durability synced each append before the power loss. ⛔ Don't use the current
-   * setting instead, because the operator may have changed it in response to that power loss.
-   */
-  get wasSynced(): boolean {
-    return this.#found.wasSynced;
-  }
-
-  /** False if the loaded fences couldn't be synced because the disk was full. Reset by `renew()`. */
-  get isWritten(): boolean {
-    return this.#found.isWritten;
+  async #load(log: Log): Promise<void> {
+    for (let position = log.startPosition; position < log.endPosition;) {
+      const run = await log.read(position, { maxBytes: READ_BYTES });
+      const records = new RecordReader(run.bytes);
+      while (records.next()) {
+        const reader = new ByteReader(records.payload());
+        const target = { partition: reader.string(), segment: reader.u32() };
+        const targets = reader.u8() === KIND_UNCERTAIN ? this.#uncertain : this.#fenced;
+        targets.set(logNameOf(target), target);
+      }
+      position = run.firstPosition + run.count;
+    }
+    for (const name of this.#fenced.keys()) this.#durable.add(name);
   }
 
   /** False if a fence may have been lost. Reset by `renew()`. */
   get isCertain(): boolean {
-    return this.#logs().every((log) => log.certain);
+    return fenceLogsOf(this.#store).every((log) => log.certain);
   }
 
   /** Segments whose fence is durable. */
   get fenced(): SegmentTarget[] {
-    return [...this.#found.fenced].filter(([name]) => this.#durable.has(name)).map(([, at]) => at);
+    return [...this.#fenced].filter(([name]) => this.#durable.has(name)).map(([, at]) => at);
   }
 
   /** Segments whose local replica is uncertain. */
   get uncertain(): SegmentTarget[] {
-    return [...this.#found.uncertain.values()];
+    return [...this.#uncertain.values()];
   }
 
   /** Whether the segment with this log name is fenced. */
   has(name: string): boolean {
-    return this.#found.fenced.has(name);
+    return this.#fenced.has(name);
   }
 
   /** Whether the local replica with this log name is uncertain. */
   isUncertain(name: string): boolean {
-    return this.#found.uncertain.has(name);
+    return this.#uncertain.has(name);
   }
 
   /**
@@ -146,7 +148,7 @@ export class Fences {
    */
   add(target: SegmentTarget): Promise<void> {
     const name = logNameOf(target);
-    this.#found.fenced.set(name, target);
+    this.#fenced.set(name, target);
     if (this.#durable.has(name)) return Promise.resolve();
     return this.#writing.get(name) ?? this.#write(name, target);
   }
@@ -161,18 +163,15 @@ export class Fences {
     isSealed: (target: SegmentTarget) => boolean,
   ): Promise<void> {
     for (const target of uncertain) {
-      this.#found.uncertain.set(logNameOf(target), target);
+      this.#uncertain.set(logNameOf(target), target);
     }
-    const old = this.#logs().filter((log) => log !== this.#begun);
+    const old = fenceLogsOf(this.#store).filter((log) => log !== this.#begun);
     const number = Number(this.#log.name.slice(LOG_PREFIX.length)) + 1;
     const log = this.#begun ??
       this.#store.create(`${LOG_PREFIX}${number}`, { durability: "each" });
     this.#begun = log;
     const batch = new RecordBatchBuilder();
-    const kinds = [[this.#found.fenced, KIND_FENCED], [
-      this.#found.uncertain,
-      KIND_UNCERTAIN,
-    ]] as const;
+    const kinds = [[this.#fenced, KIND_FENCED], [this.#uncertain, KIND_UNCERTAIN]] as const;
     for (const [targets, kind] of kinds) {
       for (const [name, target] of targets) {
         if (isSealed(target)) {
@@ -184,7 +183,7 @@ export class Fences {
     // New fences go to the new log from here on. A fence is valid in either log.
     this.#log = log;
     // Excludes fences that are added during the write. Their own write makes them durable.
-    const written = [...this.#found.fenced.keys()];
+    const written = [...this.#fenced.keys()];
     if (batch.count > 0) await log.append(batch);
     else await log.sync();
     this.#begun = null;
@@ -192,8 +191,8 @@ export class Fences {
     for (const each of [...old, ...powerLossLogsOf(this.#store)]) {
       await this.#store.delete(each.name);
     }
-    this.#found.hasUnclearedPowerLoss = false;
-    this.#found.isWritten = true;
+    this.hasUnclearedPowerLoss = false;
+    this.isWritten = true;
   }
 
   /**
@@ -202,12 +201,8 @@ export class Fences {
    */
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
     let ended = 0;
-    for (const target of this.#found.fenced.values()) if (isEnded(target)) ended++;
-    if (2 * ended > this.#found.fenced.size) await this.renew([], isEnded);
-  }
-
-  #logs(): Log[] {
-    return this.#store.list().filter(({ name }) => name.startsWith(LOG_PREFIX));
+    for (const target of this.#fenced.values()) if (isEnded(target)) ended++;
+    if (2 * ended > this.#fenced.size) await this.renew([], isEnded);
   }
 
   /** Batches concurrent fences into one append, because a failover may fence thousands of segments. */
@@ -235,35 +230,16 @@ export class Fences {
   }
 }
 
+function fenceLogsOf(store: LogStore): Log[] {
+  return store.list().filter(({ name }) => isFenceLogName(name));
+}
+
 function powerLossLogsOf(store: LogStore): Log[] {
   return store.list().filter(({ name }) => name.startsWith(POWER_LOSS_PREFIX));
 }
 
-interface FoundFences {
-  /** Keyed by log name. A segment is added as soon as its fence is requested. */
-  fenced: Map<string, SegmentTarget>;
-  uncertain: Map<string, SegmentTarget>;
-  hasUnclearedPowerLoss: boolean;
-  wasSynced: boolean;
-  isWritten: boolean;
-}
-
 const KIND_FENCED = 0;
 const KIND_UNCERTAIN = 1;
-
-async function readFences(log: Log, found: FoundFences): Promise<void> {
-  for (let position = log.startPosition; position < log.endPosition;) {
-    const run = await log.read(position, { maxBytes: READ_BYTES });
-    const records = new RecordReader(run.bytes);
-    while (records.next()) {
-      const reader = new ByteReader(records.payload());
-      const target = { partition: reader.string(), segment: reader.u32() };
-      const targets = reader.u8() === KIND_UNCERTAIN ? found.uncertain : found.fenced;
-      targets.set(logNameOf(target), target);
-    }
-    position = run.firstPosition + run.count;
-  }
-}
 
 function encode(target: SegmentTarget, kind: number): Uint8Array {
   return new ByteWriter().string(target.partition).u32(target.segment).u8(kind).view;

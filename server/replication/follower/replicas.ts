@@ -190,8 +190,7 @@ export class Replicas {
 
   /** Number of messages of an open segment that are readable locally: those that the leader reported as committed. */
   committedMessageCount(target: SegmentTarget): number {
-    const name = logNameOf(target);
-    return this.#live.get(name)?.committedMessageCount ?? 0;
+    return this.#live.get(logNameOf(target))?.committedMessageCount ?? 0;
   }
 
   /** The transaction state that the leader sent with its committed count, or `null` if none has arrived. */
@@ -556,15 +555,12 @@ export class Replicas {
     // Stop if the replica is removed from `#live` or replaced there: the segment has moved to other nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
       try {
-        await replica.repair(async () => {
-          const from = others[attempt % others.length];
-          if (from === undefined) await replica.truncate(info.length!);
-          else {await this.#copier.complete(replica, {
-              from,
-              end: info.length!,
-              isBackground: true,
-            });}
-        });
+        const from = others[attempt % others.length], end = info.length!;
+        await replica.repair(() =>
+          from === undefined
+            ? replica.truncate(end)
+            : this.#copier.complete(replica, { from, end, isBackground: true })
+        );
         if (replica.extent.end > info.length!) {
           throw new Error("the segment writer appended to the replica while it was truncated");
         }

@@ -147,16 +147,12 @@ export class BatchAppender {
    *
    * @throws the errors of `SegmentWriter.appendAtomically`.
    */
-  append(records: RecordBatch): Promise<readonly BatchResult[]> {
+  async append(records: RecordBatch): Promise<readonly BatchResult[]> {
     const isSequenced = hasSequences(records.bytes);
-    try {
-      const wait = this.#mustWait(isSequenced);
-      if (wait === null) return this.#appendNow(records, isSequenced);
-      const own = { ...records, bytes: records.bytes.slice() };
-      return this.#appendAfter(wait, own, isSequenced);
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    let wait = this.#mustWait(isSequenced);
+    if (wait !== null) records = { ...records, bytes: records.bytes.slice() };
+    for (; wait !== null; wait = this.#mustWait(isSequenced)) await wait;
+    return await this.#appendNow(records, isSequenced);
   }
 
   /**
@@ -177,18 +173,6 @@ export class BatchAppender {
       caller.reject(error);
     }
     return isReady;
-  }
-
-  async #appendAfter(
-    wait: Promise<void>,
-    records: RecordBatch,
-    isSequenced: boolean,
-  ): Promise<readonly BatchResult[]> {
-    for (let next: Promise<void> | null = wait; next !== null;) {
-      await next;
-      next = this.#mustWait(isSequenced);
-    }
-    return await this.#appendNow(records, isSequenced);
   }
 
   /**

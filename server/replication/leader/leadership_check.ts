@@ -42,7 +42,7 @@ export const CONFIRMED: LeadershipCheck = { isConfirmed: true, wait: () => Promi
 export interface LeadershipChecksParts {
   clock: Clock;
   /** Whether this node is the Raft leader and the only voter. */
-  isAlone: () => boolean;
+  isSoleVoter: () => boolean;
   /** Resolves when this node has applied everything that was committed before the call. Rejects on timeout. */
   readIndex: () => Promise<unknown>;
 }
@@ -63,12 +63,12 @@ export class LeadershipChecks {
 
   /** Returns a check that will be sent after this call. */
   request(): LeadershipCheck {
-    const { clock, isAlone } = this.#parts;
+    const { clock, isSoleVoter } = this.#parts;
     if (this.#next !== null) {
       if (++this.#waiters === SHARED_BY_MAX && this.#delay !== null) clock.soon(this.#endDelay);
       return this.#next;
     }
-    if (isAlone()) return CONFIRMED;
+    if (isSoleVoter()) return CONFIRMED;
     // The previous check may be lost or slow, so send this check no later than its first poll.
     const check: PendingLeadershipCheck = new PendingLeadershipCheck(
       clock,

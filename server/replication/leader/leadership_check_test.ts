@@ -17,7 +17,7 @@ async function sentMs(
     times.push(clock.nowMs());
     return sleep(clock, ROUND_TRIP_MS);
   };
-  const checks = new LeadershipChecks({ clock, readIndex, isAlone: () => false });
+  const checks = new LeadershipChecks({ clock, readIndex, isSoleVoter: () => false });
   const asked = Array.from({ length: first }, () => checks.request());
   await clock.runFor(laterMs);
   asked.push(...Array.from({ length: later }, () => checks.request()));

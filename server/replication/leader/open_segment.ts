@@ -16,7 +16,7 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
-import { BatchAppender } from "./batch_appender.ts";
+import { BatchAppender, inheritedProducers } from "./batch_appender.ts";
 import {
   type Control,
   decodeControl,
@@ -30,7 +30,6 @@ import {
 } from "../segment/mod.ts";
 import type { SegmentClock, SegmentContext } from "./segment_context.ts";
 import type { KeyedMessages } from "../../records/mod.ts";
-import { inheritedProducers } from "./batch_appender.ts";
 import { QueueRecords } from "./queue_records.ts";
 import { ReplicaStreams } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
@@ -53,7 +52,6 @@ export class OpenSegment {
   /** Offset of the shared cursor when the segment was opened. */
   readonly #cursorStart: number;
   readonly #streams: ReplicaStreams;
-  readonly #onBusy: (segment: OpenSegment) => void;
   readonly #emit: SegmentEmitter;
   // Created lazily, since thousands of segments may never need them.
   #batches: BatchAppender | null = null;
@@ -65,7 +63,6 @@ export class OpenSegment {
 
   private constructor(context: SegmentContext, partition: string, opened: OpenedReplica) {
     this.#context = context;
-    this.#onBusy = opened.onBusy;
     this.#partition = partition;
     this.#info = opened.info;
     this.#filledMs = opened.filledMs;
@@ -77,7 +74,7 @@ export class OpenSegment {
       nodes: this.#info.replicas.filter((id) => id !== context.nodeId),
       target: this.#target,
       writer: this.writer,
-      onCommitUnpropagated: () => this.#onBusy(this),
+      onCommitUnpropagated: () => opened.onBusy(this),
     });
   }
 
@@ -374,7 +371,7 @@ export class OpenSegment {
     return open.number > this.number || open.isSealing;
   }
 
-  #makeWriter({ bytesMax, control, log, timestampMsMax }: OpenedReplica): SegmentWriter {
+  #makeWriter({ bytesMax, control, log, onBusy, timestampMsMax }: OpenedReplica): SegmentWriter {
     const { limits, warnings } = this.#context;
     return new SegmentWriter(this.#context, {
       partition: this.#partition,
@@ -386,7 +383,7 @@ export class OpenSegment {
       timestampMsMax,
       limits: { ...limits, bytes: bytesMax },
       streams: this.#streams,
-      onBusy: () => this.#onBusy(this),
+      onBusy: () => onBusy(this),
       onClosed: () => this.seal(),
       onAbandoned: (reason) => {
         if (this.#isEnded || this.#hasSealStarted()) return;

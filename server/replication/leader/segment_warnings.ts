@@ -4,10 +4,10 @@
  * @module
  */
 
-import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
+import type { AggregatedLog, AggregatedText } from "../segment/mod.ts";
 
 /** Log messages for failures in the segments that this node leads. */
-export const TEXTS = {
+export const SEGMENT_WARNINGS = {
   notSealed: {
     level: "warn",
     one: "failed to seal a segment; retrying",
@@ -36,8 +36,4 @@ export const TEXTS = {
 } as const satisfies Record<string, AggregatedText>;
 
 /** The node's aggregated log of segment warnings. Owned by `Segments`. */
-export class SegmentWarnings extends AggregatedLog<keyof typeof TEXTS> {
-  constructor(parts: ConstructorParameters<typeof AggregatedLog>[0]) {
-    super(parts, TEXTS);
-  }
-}
+export type SegmentWarnings = AggregatedLog<keyof typeof SEGMENT_WARNINGS>;

@@ -97,10 +97,9 @@ export interface SegmentEnd {
 export class SegmentWriter {
   readonly #tracker: CommitTracker<AcceptedAppend>;
   readonly #context: WriterContext;
-  readonly #emit: SegmentEmitter;
-  #closing: { resolve: () => void; reject: (error: Error) => void }[] | null = null;
+  /** Settles the result of {@link close}. `null` until it is called. */
+  #closing: PromiseWithResolvers<void> | null = null;
   readonly baseOffset: number;
-  readonly #partition: string;
   /**
    * The error message if the segment is abandoned. Errors are created lazily: thousands of segments may end together.
    */
@@ -114,7 +113,6 @@ export class SegmentWriter {
   readonly #streams: SegmentWriterParts["streams"] | null;
   /** Maximum number of messages in the segment. {@link applyPutLimit} lowers it. */
   #entriesMax: number;
-  readonly #bytesMax: number;
   #isBusy = false;
   #isClosed = false;
   /** When the full disk started to reject appends. */
@@ -123,7 +121,6 @@ export class SegmentWriter {
   #endPosition: number;
   #timestampMsMax = -Infinity;
   #rollbacks = 0;
-  readonly number: number;
   readonly #parts: SegmentWriterParts;
   /** See {@link isSealedEarly}. */
   #isSealedEarly = false;
@@ -140,13 +137,9 @@ export class SegmentWriter {
     this.log = parts.log;
     this.#context = context;
     this.#parts = parts;
-    this.number = parts.number;
     this.baseOffset = parts.baseOffset;
-    this.#partition = parts.partition;
     this.#streams = parts.replicas.length === 1 ? null : parts.streams;
     this.#entriesMax = parts.limits.entries;
-    this.#bytesMax = parts.limits.bytes;
-    this.#emit = parts.emit;
     this.#endPosition = parts.log.endPosition;
     this.#timestampMsMax = parts.timestampMsMax ?? -1;
     this.#tracker = new CommitTracker<AcceptedAppend>(parts.replicas, {
@@ -159,7 +152,7 @@ export class SegmentWriter {
 
   /** Names the segment in errors. */
   get #name(): string {
-    return `segment ${this.number} of ${this.#partition}`;
+    return `segment ${this.#parts.number} of ${this.#parts.partition}`;
   }
 
   get #isSoleReplica(): boolean {
@@ -247,7 +240,8 @@ export class SegmentWriter {
   }
 
   get isFull(): boolean {
-    return this.log.endOffset >= this.#entriesMax || this.log.payloadBytes >= this.#bytesMax;
+    return this.log.endOffset >= this.#entriesMax ||
+      this.log.payloadBytes >= this.#parts.limits.bytes;
   }
 
   /** Applies `NodeConfig.maxTextSegmentEntries`. Call it before appending values from `PUT`. */
@@ -305,14 +299,14 @@ export class SegmentWriter {
    * the partition has run out of segment numbers.
    */
   mustHaveCapacityFor(lengthBytes: number): void {
-    requireWritable(this.#partition, this.number);
+    requireWritable(this.#parts.partition, this.#parts.number);
     if (
       this.#isSoleReplica || this.#context.diskSpace.mayFit(lengthBytes) || !this.isClusterDiskFull
     ) {
       return;
     }
     throw new DiskFullError(
-      `Too few nodes have free disk space for ${this.#partition}. Nothing was appended; free disk space and retry.`,
+      `Too few nodes have free disk space for ${this.#parts.partition}. Nothing was appended; free disk space and retry.`,
     );
   }
 
@@ -478,12 +472,11 @@ export class SegmentWriter {
    * @throws {OutcomeUnknownError} if the segment is abandoned meanwhile.
    */
   close(): Promise<void> {
-    if (!this.#isClosed) this.#emit?.({ kind: "close" });
+    if (!this.#isClosed) this.#parts.emit?.({ kind: "close" });
     this.#isClosed = true;
-    return new Promise((resolve, reject) => {
-      (this.#closing ??= []).push({ resolve, reject });
-      this.#maybeClosed();
-    });
+    this.#closing ??= Promise.withResolvers();
+    this.#maybeClosed();
+    return this.#closing.promise;
   }
 
   /**
@@ -494,7 +487,7 @@ export class SegmentWriter {
    */
   abandon(reason: string, end: SegmentEnd | null = null): void {
     if (this.#abandoned) return;
-    this.#emit?.({ kind: "abandon" });
+    this.#parts.emit?.({ kind: "abandon" });
     this.#isClosed = true;
     this.#waitingSinceMs = reason === STALLED_DISK
       ? -Infinity
@@ -564,8 +557,9 @@ export class SegmentWriter {
     const { committed: committedBefore, readable: readableBefore } = tracker;
     tracker.acknowledge(replica, position);
     const { committed } = tracker, { transactions } = committed.control;
-    if (committed !== committedBefore) this.#emit?.({ kind: "commit", length: committed.position });
-    else if (replica !== this.#context.nodeId) return;
+    if (committed !== committedBefore) {
+      this.#parts.emit?.({ kind: "commit", length: committed.position });
+    } else if (replica !== this.#context.nodeId) return;
     for (let done = tracker.takeCompleted(); done !== null; done = tracker.takeCompleted()) {
       this.#succeed(done);
     }
@@ -574,7 +568,7 @@ export class SegmentWriter {
       return;
     }
     const lastStableOffset = transactions.firstUnstableOffset ?? this.baseOffset + committed.offset;
-    this.#context.onReadable(this.#partition, this.baseOffset + offset, lastStableOffset);
+    this.#context.onReadable(this.#parts.partition, this.baseOffset + offset, lastStableOffset);
   }
 
   /** @param control The new control state, if the batch starts with a control record. */
@@ -600,7 +594,7 @@ export class SegmentWriter {
     append.bytes = log.payloadBytes;
     if (append.hasMessages) this.#fullSinceMs = null;
     this.#tracker.appended(append);
-    this.#emit?.({ kind: "append", position, batch });
+    this.#parts.emit?.({ kind: "append", position, batch });
     if (!this.#isBusy) this.#parts.onBusy();
     this.#isBusy = true;
     this.#streams?.append(position, batch);
@@ -615,7 +609,7 @@ export class SegmentWriter {
     if (this.#abandoned !== null) return append.fail(new OutcomeUnknownError(this.#abandoned));
     this.#tracker.written(append);
     append.deadlineMs = Math.floor(this.#context.clock.nowMs()) + REQUEST_TIMEOUT_MS;
-    this.#emit?.({ kind: "acknowledge", length: position });
+    this.#parts.emit?.({ kind: "acknowledge", length: position });
     this.#acknowledge(this.#context.nodeId, position);
     if (this.isAwaited) {
       this.isAwaited = false;
@@ -631,7 +625,7 @@ export class SegmentWriter {
       return append.fail(error);
     }
     this.#inFlight--;
-    this.#emit?.({ kind: "takeBack", length: this.log.endPosition });
+    this.#parts.emit?.({ kind: "takeBack", length: this.log.endPosition });
     if (error instanceof DiskFullError) this.#context.diskSpace.rejectedLocally(append.lengthBytes);
     if (this.#isSoleReplica) {
       this.recordRollback();
@@ -671,23 +665,16 @@ export class SegmentWriter {
 
   #closeNow(): void {
     if (this.#isClosed) return;
-    this.#emit?.({ kind: "close" });
+    this.#parts.emit?.({ kind: "close" });
     this.#isClosed = true;
     this.#parts.onClosed();
   }
 
   #maybeClosed(): void {
     if (this.#closing === null) return;
-    const abandoned = this.#abandoned;
-    if (abandoned) {
-      for (const { reject } of this.#closing.splice(0)) {
-        reject(new OutcomeUnknownError(abandoned));
-      }
-    }
     const isDrained = this.#inFlight === 0 && this.committed.position === this.log.endPosition;
-    if (isDrained || this.#isSealedEarly) {
-      for (const { resolve } of this.#closing.splice(0)) resolve();
-    }
+    if (this.#abandoned) this.#closing.reject(new OutcomeUnknownError(this.#abandoned));
+    else if (isDrained || this.#isSealedEarly) this.#closing.resolve();
   }
 }
 

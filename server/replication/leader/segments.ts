@@ -42,6 +42,7 @@ import {
   unpinningOf,
 } from "./retention.ts";
 import {
+  AggregatedLog,
   emitterOf,
   logNameOf,
   type Manifests,
@@ -52,9 +53,8 @@ import {
   type StoredLogs,
 } from "../segment/mod.ts";
 import { defineMetrics, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
-import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentContext } from "./segment_context.ts";
-import { SegmentWarnings } from "./segment_warnings.ts";
+import { SEGMENT_WARNINGS } from "./segment_warnings.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { StreamWindow } from "./stream_window.ts";
 
@@ -116,7 +116,7 @@ export class Segments {
     defineMetrics({
       walrus_leader_partitions: gauge(
         "Partitions that this node leads.",
-        () => this.leaderSegmentCount,
+        () => this.#led.size,
       ),
       walrus_leader_lease_valid: gauge(
         "1 if this node holds the lease that it needs to accept writes as a leader.",
@@ -156,7 +156,7 @@ export class Segments {
         windows.set(node, window);
         return window;
       },
-      warnings: new SegmentWarnings(context),
+      warnings: new AggregatedLog(context, SEGMENT_WARNINGS),
       rolloverJob: parts.jobs.register({
         name: "rollover",
         impact: "a segment can't be sealed or opened, so its partition accepts no appends",
@@ -194,16 +194,6 @@ export class Segments {
   /** All open segments that this node leads, by partition. */
   get allLeaderSegments(): ReadonlyMap<string, OpenSegment> {
     return this.#led;
-  }
-
-  /** The memory budget for producer tables. */
-  get producerBudget(): ProducerBudget {
-    return this.#context.producerBudget;
-  }
-
-  /** Number of open segments that this node leads. */
-  get leaderSegmentCount(): number {
-    return this.#led.size;
   }
 
   /** For each follower, its maximum lag in log records over the segments that this node leads. */
@@ -327,7 +317,7 @@ export class Segments {
       const segment = this.#led.get(name);
       if (segment === undefined) return;
       const wasSealed = segment.isSealingLocally;
-      if (this.#checkLeaderSegments(name, segment, { dateMs, advice, isMetadataLarge })) {
+      if (this.#checkSegment(name, segment, { dateMs, advice, isMetadataLarge })) {
         transferred++;
       }
       if (!wasSealed && segment.isSealingLocally) seals.push(segment.seal());
@@ -347,7 +337,7 @@ export class Segments {
   }
 
   /** Checks one segment. Returns whether it started a rollover only to transfer leadership. */
-  #checkLeaderSegments(
+  #checkSegment(
     name: string,
     segment: OpenSegment,
     { dateMs, advice, isMetadataLarge }: {
@@ -358,15 +348,16 @@ export class Segments {
   ): boolean {
     segment.check();
     const partition = this.#context.metadata.state.partitions.get(name)!;
+    const open = openPartOf(segment);
     // Always call `isOlderThan`: it records when the first message arrived.
     const retention = retentionOf(partition.topic);
     const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs) &&
-      isSealedByAge(retention, openPartOf(segment));
-    const isOversize = isSealedBySize(partition, openPartOf(segment));
+      isSealedByAge(retention, open);
+    const isOversize = isSealedBySize(partition, open);
     const hasBucket = this.#context.storedLogs !== undefined;
     const ageMsMax = Math.min(
       openAgeMsMax(partition.topic, { hasBucket, isMetadataLarge }),
-      hasBucket ? localSealAgeMs(partition, { ...openPartOf(segment), isMetadataLarge }) : Infinity,
+      hasBucket ? localSealAgeMs(partition, { ...open, isMetadataLarge }) : Infinity,
     );
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
       isSealedForState(segment.writer.committed);
@@ -380,10 +371,10 @@ export class Segments {
     const isTransferred = nextLeader !== null && !segment.isSealingLocally;
     if (isTransferred) segment.seal(nextLeader);
     const wallMs = retention.ms === null ? 0 : dateMs;
-    const first = firstRetained(partition, { ...openPartOf(segment), wallMs });
+    const first = firstRetained(partition, { ...open, wallMs });
     if (first <= partition.segments[0]!.number) this.#retentionJob.forget(name);
     else this.#retentionJob.run(() => this.#trim(partition, segment, first), name);
-    const unpinning = unpinningOf(partition, { ...openPartOf(segment), wallMs: dateMs });
+    const unpinning = unpinningOf(partition, { ...open, wallMs: dateMs });
     if (unpinning !== null && !segment.isSealingLocally) this.#unpin(name, segment, unpinning);
     return isTransferred;
   }
@@ -428,13 +419,13 @@ export class Segments {
     if (firstSegment <= partition.segments[0]!.number) return;
     // ⛔ Preserve the queue state. Otherwise the next leader would redeliver all messages.
     if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
-    const trim = {
-      kind: "trimPartition" as const,
-      partition: partition.name,
+    const { name } = partition;
+    await metadata.propose({
+      kind: "trimPartition",
+      partition: name,
       firstSegment,
       firstOffset: 0,
-    };
-    await metadata.propose(trim);
+    });
   }
 
   /**

@@ -257,7 +257,7 @@ async function startLeaving(): Promise<Lone> {
   for (let i = 0; i < MANY; i++) lone.apply(creation([1], { topic: `many-${i}` }));
   lone.segments.metadataChanged();
   await lone.clock.runFor(100);
-  assert.equal(lone.segments.leaderSegmentCount, MANY + 1);
+  assert.equal(lone.segments.allLeaderSegments.size, MANY + 1);
   lone.nextLeader = 2;
   return lone;
 }
@@ -289,7 +289,7 @@ Deno.test("Segments logs a loss of leadership, but not a planned transfer", asyn
   lone.log.length = 0;
   await clock.settle(segments.handOver());
   await clock.runFor(1000);
-  assert.deepEqual([segments.leaderSegmentCount, lone.log], [0, []]);
+  assert.deepEqual([segments.allLeaderSegments.size, lone.log], [0, []]);
 });
 
 Deno.test("Segments.handOver() seals in batches, and stuck seals don't block the others", async () => {
@@ -304,7 +304,7 @@ Deno.test("Segments.handOver() seals in batches, and stuck seals don't block the
     "it accepts appends until its seal starts",
   );
   await clock.runFor(1000);
-  assert.equal(segments.leaderSegmentCount, MANY / 10);
+  assert.equal(segments.allLeaderSegments.size, MANY / 10);
   assert.equal(isDone, false);
 });
 
@@ -367,7 +367,7 @@ Deno.test("Segments.check() seals in batches, and stuck seals don't block the ot
   await clock.runFor(100);
   assert.equal(sealing(), 128);
   await clock.settle(checked);
-  assert.equal(sealing(), segments.leaderSegmentCount);
+  assert.equal(sealing(), segments.allLeaderSegments.size);
 });
 
 Deno.test("Segments.check() yields to the event loop, and tolerates concurrent partition changes", async () => {

@@ -65,6 +65,8 @@ export interface SealDecision {
   longest: NodeFenceResponse;
   /** Whether acknowledged messages may be missing, because too few of the responding replicas were certain. */
   mayHaveLost: boolean;
+  /** The responses that the decision is based on. */
+  responses: readonly NodeFenceResponse[];
 }
 
 /**
@@ -83,13 +85,11 @@ export async function recoverSegment(parts: RecoveryParts, target: SegmentTarget
   const responses = await fenceReplicas(parts, target, info);
   // Another recovery may have sealed and dropped the segment as empty. Then no replica responds.
   if (metadata.state.isGone(target)) return;
-  const permanentlyLost = permanentlyLostReplicas(info, metadata);
-  await sealLongest(parts, target, { responses, replicas: info.replicas, permanentlyLost });
+  await sealLongest(parts, target, { responses, ...replicaSetOf(info, metadata) });
 }
 
-/** A segment's replica set and its fence responses. */
-interface FencedSegment {
-  responses: readonly NodeFenceResponse[];
+/** A segment's replica set, and those of its replicas that will never respond. */
+interface ReplicaSet {
   replicas: readonly number[];
   permanentlyLost: ReadonlySet<number>;
 }
@@ -98,7 +98,7 @@ interface FencedSegment {
 async function sealLongest(
   parts: RecoveryParts,
   target: SegmentTarget,
-  segment: FencedSegment,
+  segment: ReplicaSet & { responses: readonly NodeFenceResponse[] },
 ): Promise<void> {
   const { responses, replicas } = segment;
   const decision = decideSeal(responses, segment);
@@ -115,8 +115,7 @@ async function sealLongest(
     mayHaveLost: decision.mayHaveLost,
   });
   try {
-    const copies = copiesFor(decision, segment);
-    await copyTail(parts, target, { responses, longest: decision.longest, ...copies });
+    await copyTail(parts, target, { ...decision, ...copiesFor(decision, segment) });
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
@@ -125,7 +124,7 @@ async function sealLongest(
     if (!isCorrupt || decideSeal(others, segment)?.mayHaveLost !== false) throw error;
     return await sealLongest(parts, target, { ...segment, responses: others });
   }
-  await seal(parts, target, { ...decision, responses });
+  await seal(parts, target, decision);
   if (decision.mayHaveLost) parts.onMayHaveLost?.(target, { entries: decision.longest.entries });
 }
 
@@ -156,15 +155,12 @@ function hasNoReplicaLeft(info: SegmentInfo, { state }: Metadata): boolean {
 }
 
 /**
- * Returns the replicas that will never respond: their node was declared lost, or was removed before the segment was
- * opened. The latter happens only if the previous leader had stale metadata, since a node with replicas can't be
- * removed.
+ * A replica is permanently lost if its node was declared lost, or was removed before the segment was opened. The latter
+ * happens only if the previous leader had stale metadata, since a node with replicas can't be removed.
  */
-function permanentlyLostReplicas(
-  { replicas }: SegmentInfo,
-  { state }: Metadata,
-): ReadonlySet<number> {
-  return new Set(replicas.filter((id) => state.declaredLost.has(id) || !state.nodes.has(id)));
+function replicaSetOf({ replicas }: SegmentInfo, { state }: Metadata): ReplicaSet {
+  const lost = replicas.filter((id) => state.declaredLost.has(id) || !state.nodes.has(id));
+  return { replicas, permanentlyLost: new Set(lost) };
 }
 
 /**
@@ -177,7 +173,7 @@ function permanentlyLostReplicas(
  */
 export function decideSeal(
   responses: readonly NodeFenceResponse[],
-  segment: { replicas: readonly number[]; permanentlyLost: ReadonlySet<number> },
+  segment: ReplicaSet,
 ): SealDecision | null {
   const { replicas, permanentlyLost } = segment;
   if (responses.length === 0) return null;
@@ -192,13 +188,13 @@ export function decideSeal(
   if (mayHaveLost && !replicas.every((id) => permanentlyLost.has(id) || hasResponded(id))) {
     return null;
   }
-  return { longest, mayHaveLost };
+  return { longest, mayHaveLost, responses };
 }
 
 /** Returns how many replicas must have the tail before the seal, and which replicas count toward that number. */
 function copiesFor(
   decision: SealDecision,
-  segment: { replicas: readonly number[]; permanentlyLost: ReadonlySet<number> },
+  segment: ReplicaSet,
 ): { copies: number; counts: (node: number) => boolean } {
   const needed = neededResponses(segment.replicas.length);
   // If no loss is reported, require the usual number of copies even if a node was declared lost. Otherwise a later loss
@@ -236,8 +232,7 @@ function fenceReplicas(
   info: SegmentInfo,
 ): Promise<NodeFenceResponse[]> {
   const responses: NodeFenceResponse[] = [];
-  const { replicas } = info;
-  const permanentlyLost = permanentlyLostReplicas(info, parts.metadata);
+  const { replicas, permanentlyLost } = replicaSetOf(info, parts.metadata);
   let left = replicas.length;
   return new Promise((resolve) => {
     const finish = () => {
@@ -275,16 +270,8 @@ function fenceReplicas(
 async function copyTail(
   parts: RecoveryParts,
   target: SegmentTarget,
-  found: {
-    responses: readonly NodeFenceResponse[];
-    longest: NodeFenceResponse;
-    copies: number;
-    counts: (node: number) => boolean;
-  },
+  { responses, longest, copies, counts }: SealDecision & ReturnType<typeof copiesFor>,
 ): Promise<void> {
-  const { responses, longest, copies, counts } = found;
-  const isEverywhere = responses.every(({ length }) => length === longest.length);
-  if (isEverywhere && responses.filter(({ node }) => counts(node)).length >= copies) return;
   let holders = 0;
   let reason: unknown = "too few replicas are available";
   // After a long outage, a replica may have a large backlog. If enough others are complete, it catches up in the
@@ -312,7 +299,7 @@ async function copyTail(
 async function seal(
   parts: RecoveryParts,
   target: SegmentTarget,
-  decision: SealDecision & { responses: readonly NodeFenceResponse[] },
+  decision: SealDecision,
 ): Promise<void> {
   const partition = parts.metadata.state.partitions.get(target.partition);
   // The partition may have been deleted, and possibly recreated under the same name.
@@ -371,9 +358,7 @@ function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
  * flag.
  */
 function sealedFlag(
-  { responses, longest }: Pick<SealDecision, "longest"> & {
-    responses: readonly NodeFenceResponse[];
-  },
+  { responses, longest }: SealDecision,
   what: "hasProducers" | "hasQueues",
 ): boolean {
   const reliable = responses.filter((response) =>
@@ -387,9 +372,7 @@ function sealedFlag(
  * exactly the sealed length has the current value. If no such replica is readable, all lists are assumed to be in use.
  */
 function listsFromAtEnd(
-  { responses, longest }: Pick<SealDecision, "longest"> & {
-    responses: readonly NodeFenceResponse[];
-  },
+  { responses, longest }: SealDecision,
   partition: PartitionInfo,
 ): number | null {
   const known = responses.find(({ cursor, length }) =>
@@ -404,9 +387,7 @@ function listsFromAtEnd(
  * unstable until the next leader has loaded the producer table.
  */
 function transactionsAtEnd(
-  { responses, longest }: Pick<SealDecision, "longest"> & {
-    responses: readonly NodeFenceResponse[];
-  },
+  { responses, longest }: SealDecision,
   partition: PartitionInfo,
 ): { firstUnstableOffset: number | null; abortedFrom: number | null } {
   const known = responses.find(({ length, transactions }) =>

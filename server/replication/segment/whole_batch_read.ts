@@ -9,6 +9,7 @@
  */
 
 import type { Log, RecordBatch } from "../../../storage/mod.ts";
+import { concatBytes } from "../../../world/mod.ts";
 
 /**
  * Reads about `maxBytes` of records starting at `position`, including control records. Returns more if one append is
@@ -22,27 +23,16 @@ export async function readWholeBatches(
   const maxRecords = limits.maxRecords ?? Infinity;
   let run = await log.read(position, { ...limits, wholeFrames: true });
   if (!run.isContinued) return run;
-  const parts: RecordBatch[] = [run];
-  let count = run.count;
+  const chunks = [run.bytes];
+  let { count, entryCount } = run;
   while (run.isContinued && count < maxRecords) {
     // Read one frame at a time, because another multi-frame append may follow this one.
     const rest = { maxBytes: 1, maxRecords: maxRecords - count, wholeFrames: true };
     run = await log.read(position + count, rest);
     if (run.count === 0) break;
-    parts.push(run);
+    chunks.push(run.bytes);
     count += run.count;
+    entryCount += run.entryCount;
   }
-  return joined(parts);
-}
-
-function joined(parts: readonly RecordBatch[]): RecordBatch {
-  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.bytes.length, 0));
-  let at = 0, count = 0, entryCount = 0;
-  for (const part of parts) {
-    bytes.set(part.bytes, at);
-    at += part.bytes.length;
-    count += part.count;
-    entryCount += part.entryCount;
-  }
-  return { bytes, count, entryCount };
+  return { bytes: concatBytes(chunks), count, entryCount };
 }

@@ -173,7 +173,7 @@ export class Site {
   backupProblems(): string[] {
     const metrics = this.machines.flatMap(({ node, nodeId: id }) => {
       if (node === null) return [];
-      const { bucket, raft } = node.inspect();
+      const { backup: bucket, raft } = node.inspect();
       return { id, bucket, raftLeader: raft.leader, uptimeMs: 0, awaitsBucket: false };
     });
     return backupProblems(metrics).filter(({ severity }) => severity !== "note").map(problemLine);

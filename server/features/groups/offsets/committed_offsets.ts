@@ -108,7 +108,7 @@ export class CommittedOffsets {
   }
 
   async #catchUp(): Promise<void> {
-    const startMs = this.#routes.nowMs();
+    const startMs = this.#routes.clock.nowMs();
     if (this.table.end === 0) this.#completeMs = startMs;
     let end = await this.#findEnd();
     while (this.table.end < end) {
@@ -129,7 +129,7 @@ export class CommittedOffsets {
 
   #restart(): void {
     this.table.restart();
-    this.#completeMs = this.#routes.nowMs();
+    this.#completeMs = this.#routes.clock.nowMs();
   }
 
   /** Returns the high watermark. Clears the table if it may contain lost records, whose offsets have been reused. */
@@ -157,8 +157,9 @@ export class CommittedOffsets {
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
     // ⛔ K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.
-    if (isCompacted && this.#routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
-    else {
+    if (isCompacted && this.#routes.clock.nowMs() - this.#completeMs > tombstoneMs / 2) {
+      this.#restart();
+    } else {
       // The coordinator's own appends may have advanced the table during the fetch.
       const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {
         offset: table.end,

@@ -31,7 +31,7 @@ Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records bel
     memory: new MemoryBudget(new SimClock()),
     partitionNow: (topic: string) => state.partitions.get(topic),
     mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)!),
-    nowMs: () => 0,
+    clock: { nowMs: () => 0 },
     topicIds: { of: () => "" },
     mayMissTombstones: () => false,
     segments: {
