@@ -452,7 +452,7 @@ Deno.test("MetadataState.apply() trims complete sealed segments, and moves curso
   }
   assert.throws(
     () => segmentAt(partition, 9),
-    /offset 9 of logs is below the log start offset 10/,
+    /offset 9 is below the log start offset 10 of logs/,
   );
   assert.equal(segmentAt(partition, 10).number, 3);
   assert.ok(state.isGone({ partition: "logs", segment: 2 }));
