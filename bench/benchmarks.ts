@@ -73,7 +73,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("cluster/clients.ts", import.meta.url),
   },
   scaling: {
-    summary: "cost by connections, topics, segments and nodes",
+    summary: "cost by connections, segments and nodes",
     program: new URL("scaling/main.ts", import.meta.url),
   },
   partitions: {

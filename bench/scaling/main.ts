@@ -78,18 +78,6 @@ const SWEEPS: Record<string, Sweep> = {
       }),
     series: RATE,
   },
-  topics: {
-    title: "One node, synced, 256 connections × 16",
-    x: "topics",
-    y: "messages/s",
-    xs: [1, 10, 100, 1000, 10_000],
-    measure: (x) => {
-      const connections = Math.max(256, x);
-      const depth = Math.max(1, Math.round(IN_FLIGHT_TOTAL / connections));
-      return onCluster(1, x, { load: { ...BASE, connections, depth, topics: x } });
-    },
-    series: RATE,
-  },
   size: {
     title: "One node, synced, 64 connections × 16 (× 1 from 64 KiB)",
     x: "message size, bytes",

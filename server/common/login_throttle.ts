@@ -178,9 +178,9 @@ export class LoginThrottle {
       const attempts = this.#attemptsOf(name, user);
       attempts.untilMs = Math.max(attempts.untilMs, nowMs) + this.#failureCostMs(attempts);
     }
-    const known = this.#hosts.get(name);
-    const isRecent = known !== undefined && nowMs - known.lastMs <= HOST_EXPIRY_MS;
-    this.#hosts.renew(name, { count: isRecent ? known.count + 1 : 1, lastMs: nowMs });
+    const previous = this.#hosts.get(name);
+    const isRecent = previous !== undefined && nowMs - previous.lastMs <= HOST_EXPIRY_MS;
+    this.#hosts.renew(name, { count: isRecent ? previous.count + 1 : 1, lastMs: nowMs });
     if (!this.#isLogPaused) this.#log();
   }
 

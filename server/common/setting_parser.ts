@@ -26,11 +26,13 @@ export function parseSettings(
       changes[name] = text !== null && type.normalize ? type.normalize(text) : text;
     } else if (value !== null) {
       // Resetting an unknown setting is not an error, because MirrorMaker resets every Kafka setting.
-      const known = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(", ");
+      const supported = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(
+        ", ",
+      );
       throw new InvalidSettingError(
         `unsupported setting ${name}=${value}: the supported ${
           settings[0]!.scope
-        } settings are ${known}`,
+        } settings are ${supported}`,
       );
     }
   }

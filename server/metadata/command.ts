@@ -545,8 +545,8 @@ export function encodeCommand(command: Command, format: number = METADATA_FORMAT
 export function decodeCommand(encoded: Uint8Array): Command {
   const reader = new ByteReader(encoded);
   readFormat(reader, "command");
-  const known = kind.read(reader);
-  const command = { kind: known, ...COMMANDS[known].read(reader) } as Command;
+  const name = kind.read(reader);
+  const command = { kind: name, ...COMMANDS[name].read(reader) } as Command;
   reader.end();
   return command;
 }

@@ -15,9 +15,9 @@ export function applyImport(
   changes: Change[],
 ): string | null {
   const { firstSegment, topic: name } = creation;
-  const known = state.topics.get(name);
-  if (known?.partitions[0]?.compaction.generation === generation) return null; // duplicate
-  if (known !== undefined || state.firstSegmentOf(name) !== firstSegment) {
+  const existing = state.topics.get(name);
+  if (existing?.partitions[0]?.compaction.generation === generation) return null; // duplicate
+  if (existing !== undefined || state.firstSegmentOf(name) !== firstSegment) {
     return `topic ${name} was created concurrently`;
   }
   // ⛔ If the node has restarted, the imported logs no longer exist: at startup, it deletes logs that metadata lacks.

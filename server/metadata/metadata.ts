@@ -71,8 +71,8 @@ export function serveMetadata(
  * metadata change.
  */
 function isOtherIncarnation(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
-  const known = metadata.state.nodes.get(nodeId);
-  return known !== undefined && known.incarnation !== incarnation;
+  const registered = metadata.state.nodes.get(nodeId);
+  return registered !== undefined && registered.incarnation !== incarnation;
 }
 
 /** Dependencies of {@link Metadata}. */

@@ -127,10 +127,10 @@ export class QueueTable {
     const who = owner || "no user", ofTopic = this.of(topic), total = ofTopic.size;
     const used = ofTopic.values().reduce((sum, queue) => sum + Number(queue.owner === owner), 0);
     // Without authorization there are no other users to reserve capacity for.
-    const room = owner === ""
+    const capacity = owner === ""
       ? TOPIC_QUEUES_MAX - total
       : Math.max(capacityIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
-    if (total >= TOPIC_QUEUES_MAX || room <= 0) {
+    if (total >= TOPIC_QUEUES_MAX || capacity <= 0) {
       return `queue limit reached for ${topic}: it has ${total} of at most ${TOPIC_QUEUES_MAX} queues, ` +
         `${used} of them owned by ${who}. List them with walrus cli queues, ` +
         `and delete unused ones with walrus cli queues delete`;
@@ -235,20 +235,20 @@ export class QueueTable {
   #configure(
     { before, chooser, confirmed, name, owner, settings: wanted }: CommandOf<"configureQueue">,
   ): string | null {
-    const known = this.settings.get(name);
-    const problem = known === undefined ? this.problemWith({ owner }) : null;
+    const existing = this.settings.get(name);
+    const problem = existing === undefined ? this.problemWith({ owner }) : null;
     if (problem !== null) return problem;
-    const settings = mergeSettings(known?.settings ?? {}, { before, wanted });
-    if (known !== undefined) this.#shares.add(known.owner, -1);
-    let choices = known?.choices ?? [];
+    const settings = mergeSettings(existing?.settings ?? {}, { before, wanted });
+    if (existing !== undefined) this.#shares.add(existing.owner, -1);
+    let choices = existing?.choices ?? [];
     for (const setting of DEAD_LETTER_SETTINGS) {
       const value = settings[setting];
       const isConfirmed = confirmed.includes(setting) && value === wanted[setting];
-      if (value === known?.settings[setting] && !isConfirmed) continue;
+      if (value === existing?.settings[setting] && !isConfirmed) continue;
       choices = withChoice(choices, { setting, user: chooser, isReset: value === undefined });
     }
     if (Object.keys(settings).length + choices.length === 0) this.settings.delete(name);
-    else this.addSettings({ name, owner: known?.owner ?? owner, settings, choices });
+    else this.addSettings({ name, owner: existing?.owner ?? owner, settings, choices });
     return null;
   }
 }

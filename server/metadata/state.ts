@@ -196,16 +196,16 @@ export class MetadataState {
   }
 
   #registerNode({ kind: _, ...node }: CommandOf<"registerNode">, changes: Change[]): string | null {
-    const known = this.nodes.get(node.id);
-    if (known && known.incarnation !== node.incarnation) {
-      return otherDiskText(known, node.incarnation);
+    const registered = this.nodes.get(node.id);
+    if (registered && registered.incarnation !== node.incarnation) {
+      return otherDiskText(registered, node.incarnation);
     }
     if (this.removed.has(node.incarnation)) return removedText(node.id);
     this.nodes.set(node.id, node);
     const staying = this.nodes.size - this.draining.size;
-    if (!known) this.expectedNodes = Math.max(this.expectedNodes, staying);
+    if (!registered) this.expectedNodes = Math.max(this.expectedNodes, staying);
     changes.push({ kind: "node", id: node.id });
-    if (known?.nodeEpoch !== node.nodeEpoch) this.#resumeSoleReplicas(node, changes);
+    if (registered?.nodeEpoch !== node.nodeEpoch) this.#resumeSoleReplicas(node, changes);
     return null;
   }
 
@@ -423,27 +423,33 @@ export class MetadataState {
     // delete queue state either. The leader's own command (`firstOffset` 0) may delete both, because the leader first
     // copies them to the open segment.
     const { producersSegment, queuesSegment } = partition;
-    const known = firstOffset > 0
+    const stateSegment = firstOffset > 0
       ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
       : null;
-    const wanted = Math.min(firstSegment, known ?? Infinity, openSegmentOf(partition).number);
+    const bounded = Math.min(
+      firstSegment,
+      stateSegment ?? Infinity,
+      openSegmentOf(partition).number,
+    );
     // ⛔ The first retained segment may have been folded with earlier ones. Only `trimFolded` deletes part of a range.
-    const stays = foldedRangeOf(partition, wanted)?.number ?? wanted;
-    let goes = indexFrom(partition, stays);
+    const firstRetained = foldedRangeOf(partition, bounded)?.number ?? bounded;
+    let deletedCount = indexFrom(partition, firstRetained);
     // ⛔ Compaction may have merged the first retained segment with earlier ones since the command was proposed.
-    const isJoined = partition.segments[goes]!.number > stays &&
-      (partition.segments[goes - 1]?.generation ?? 0) > 0;
-    if (isJoined) goes--;
-    if (goes === 0 && !advancesLogStart) return null;
-    partition.segments.splice(0, goes);
-    if ((partition.aborted[0]?.segment ?? stays) < stays) {
-      partition.aborted = partition.aborted.filter(({ segment }) => segment >= stays);
+    const isJoined = partition.segments[deletedCount]!.number > firstRetained &&
+      (partition.segments[deletedCount - 1]?.generation ?? 0) > 0;
+    if (isJoined) deletedCount--;
+    if (deletedCount === 0 && !advancesLogStart) return null;
+    partition.segments.splice(0, deletedCount);
+    if ((partition.aborted[0]?.segment ?? firstRetained) < firstRetained) {
+      partition.aborted = partition.aborted.filter(({ segment }) => segment >= firstRetained);
     }
-    if ((partition.producersSegment ?? stays) < stays) partition.producersSegment = null;
-    if ((queuesSegment ?? stays) < stays) partition.queuesSegment = null;
+    if ((partition.producersSegment ?? firstRetained) < firstRetained) {
+      partition.producersSegment = null;
+    }
+    if ((queuesSegment ?? firstRetained) < firstRetained) partition.queuesSegment = null;
     partition.cursor = Math.max(partition.cursor, logStartOffsetOf(partition));
     changes.push({ kind: "partition", partition: partition.name, segment: null });
-    if (goes > 0) changes.push({ kind: "gone", partition: partition.name });
+    if (deletedCount > 0) changes.push({ kind: "gone", partition: partition.name });
     return null;
   }
 
@@ -464,8 +470,8 @@ export class MetadataState {
   /** Interns a replica set, so that thousands of segments share a few arrays. */
   shared(replicas: readonly number[]): readonly number[] {
     const key = replicas.join();
-    const known = this.#replicaSets.get(key);
-    if (known !== undefined) return known;
+    const interned = this.#replicaSets.get(key);
+    if (interned !== undefined) return interned;
     if (this.#replicaSets.size >= SHARED_SETS_MAX) this.#replicaSets.clear();
     this.#replicaSets.set(key, replicas);
     return replicas;

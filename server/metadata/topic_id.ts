@@ -22,8 +22,8 @@ export class TopicIds {
   }
 
   of(topic: TopicInfo): string {
-    const known = this.#ids.get(topic);
-    if (known !== undefined) return known;
+    const cached = this.#ids.get(topic);
+    if (cached !== undefined) return cached;
     const id = nameUuid(this.#clusterId, `${topic.topicEpoch}/${topic.name}`);
     this.#ids.set(topic, id);
     return id;

@@ -67,24 +67,24 @@ export class UserTable {
   }
 
   #put({ credentials, expectedVersion, name, quota, secret }: CommandOf<"putUser">): string | null {
-    const known = this.byName.get(name);
-    if (expectedVersion !== null && expectedVersion !== (known?.version ?? 0)) {
+    const existing = this.byName.get(name);
+    if (expectedVersion !== null && expectedVersion !== (existing?.version ?? 0)) {
       return expectedVersion === 0
         ? `user ${name} already exists`
         : `user ${name} was modified concurrently: retry`;
     }
     if (!isUserName(name)) return `${USER_NAME_RULE}, and must not be "${ANONYMOUS}"`;
-    if (known === undefined && this.byName.size >= USERS_MAX) {
+    if (existing === undefined && this.byName.size >= USERS_MAX) {
       return `cannot create user ${name} because the cluster has reached its limit of ${USERS_MAX} users: ` +
         "remove unused users";
     }
     if (this.secret.length === 0) this.secret = secret;
-    const isNew = known === undefined || credentials !== null;
+    const isNew = existing === undefined || credentials !== null;
     this.byName.set(name, {
       name,
-      credentials: credentials ?? known?.credentials ?? [],
-      quota: quota ?? known?.quota ?? NO_QUOTA,
-      version: isNew ? ++this.lastVersion : known.version,
+      credentials: credentials ?? existing?.credentials ?? [],
+      quota: quota ?? existing?.quota ?? NO_QUOTA,
+      version: isNew ? ++this.lastVersion : existing.version,
     });
     return null;
   }

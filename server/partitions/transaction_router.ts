@@ -90,10 +90,8 @@ export class TransactionRouter implements TransactionPartitions {
   }
 
   async #send(node: number, end: EndRequest): Promise<BatchResult | null> {
-    const known = this.#calls.get(node);
-    const call = known !== undefined && known.ends.length < ENDS_MAX
-      ? known
-      : this.#beginCall(node);
+    const open = this.#calls.get(node);
+    const call = open !== undefined && open.ends.length < ENDS_MAX ? open : this.#beginCall(node);
     const index = call.ends.push(end) - 1;
     return (await call.results)[index] ?? null;
   }
@@ -123,9 +121,9 @@ export class TransactionRouter implements TransactionPartitions {
     for (const [partition, led] of this.#routes.segments.allLeaderSegments) {
       if (led.transactions.firstUnstableOffset === null) continue;
       const oldest = led.batches.describeOldest();
-      const known = this.#routes.partitionNow(partition);
-      if (oldest === null || known === undefined) continue;
-      const place = { partition, topicEpoch: known.topicEpoch, endOffset: led.highWatermark };
+      const info = this.#routes.partitionNow(partition);
+      if (oldest === null || info === undefined) continue;
+      const place = { partition, topicEpoch: info.topicEpoch, endOffset: led.highWatermark };
       open.push({ ...oldest, ...place, openFrom: oldest.openFrom! });
     }
     return open;

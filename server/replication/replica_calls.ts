@@ -224,8 +224,8 @@ export class ReplicaCalls implements ReplicaLink {
     return ProducerTable.read(new ByteReader(table), this.#clock.nowMs());
   }
 
-  queues(node: number, target: SegmentTarget, wanted: SealedQueues): Promise<Uint8Array> {
-    return REPLICA_RPC.queues.call(this.#peers, node, { target: logOf(target), ...wanted });
+  queues(node: number, target: SegmentTarget, query: SealedQueues): Promise<Uint8Array> {
+    return REPLICA_RPC.queues.call(this.#peers, node, { target: logOf(target), ...query });
   }
 
   /** @throws {RemoteCorruptionError} if the remote replica is corrupt. */

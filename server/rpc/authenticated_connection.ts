@@ -37,7 +37,7 @@ class PacketMacs {
   readonly #keyAndNonce = new Uint8Array(2 * KEY_BYTES);
   readonly #nonce = new DataView(this.#keyAndNonce.buffer, KEY_BYTES);
   readonly #mac = new Uint8Array(MAC_BYTES);
-  #made = 0;
+  #sequence = 0;
 
   constructor(packetMac: PacketMac, key: Uint8Array) {
     this.#packetMac = packetMac;
@@ -46,7 +46,7 @@ class PacketMacs {
 
   /** Returns the next MAC, over `bytes[start, end)`. The result is valid until the next call. */
   next(bytes: Uint8Array, start: number, end: number): Uint8Array {
-    this.#nonce.setFloat64(0, this.#made++, true);
+    this.#nonce.setFloat64(0, this.#sequence++, true);
     this.#packetMac(this.#keyAndNonce, bytes, asU32(start), asU32(end), this.#mac);
     return this.#mac;
   }

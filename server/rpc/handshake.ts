@@ -329,14 +329,14 @@ export function initiateHandshake(
       key !== null && isSameProof(proof, prove(key, purpose, [...transcript, body]));
     await readFrame(connection, reader, FrameKind.welcome, isValidProof("refuse"));
     const welcome = new ByteReader(reader.body);
-    const given = welcome.bytes();
+    const welcomeProof = welcome.bytes();
     const body = welcome.rest();
     const versionError = versionRejection(body);
     if (versionError !== undefined) await sendRejection(connection, { reject: versionError });
     const other: Hello = {
       ...decodeHello(body),
       claim,
-      isAuthenticated: isValidProof("welcome")(given, body),
+      isAuthenticated: isValidProof("welcome")(welcomeProof, body),
       ...rotating && sessionOf(rotating, { generation, transcript }),
     };
     const session = begin(connection, reader, options, {

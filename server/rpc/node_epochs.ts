@@ -43,8 +43,8 @@ export function nodeEpochNumber(nodeEpoch: string): number | null {
 
 /** Creates the next node epoch from a random `uuid`. */
 export function nextNodeEpoch(former: PastNodeEpochs, uuid: string): string {
-  const known = [...former.pending, ...former.confirmed === null ? [] : [former.confirmed]];
-  const number = Math.max(0, ...known.map((nodeEpoch) => nodeEpochNumber(nodeEpoch) ?? 0)) + 1;
+  const recorded = [...former.pending, ...former.confirmed === null ? [] : [former.confirmed]];
+  const number = Math.max(0, ...recorded.map((nodeEpoch) => nodeEpochNumber(nodeEpoch) ?? 0)) + 1;
   const digits = number.toString(16).padStart(8, "0");
   return `${digits}${uuid.slice(8, VERSION_AT)}8${uuid.slice(VERSION_AT + 1)}`;
 }

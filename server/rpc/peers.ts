@@ -106,9 +106,9 @@ export class Peers {
   /** Sets a node's address. Connects immediately, or reconnects if the address has changed. */
   setAddress(nodeId: number, address: Address): void {
     if (this.#isClosed) return;
-    const known = this.#links.get(nodeId);
-    if (known && formatAddress(known.address) === formatAddress(address)) return;
-    known?.close(`The address of node ${nodeId} changed to ${formatAddress(address)}.`);
+    const existing = this.#links.get(nodeId);
+    if (existing && formatAddress(existing.address) === formatAddress(address)) return;
+    existing?.close(`The address of node ${nodeId} changed to ${formatAddress(address)}.`);
     this.#links.set(nodeId, new PeerLink({ nodeId, address }, this.#options));
   }
 

@@ -142,8 +142,8 @@ export function defineService<Declared extends Record<string, (name: string) => 
   service: string,
   methods: Declared,
 ): { readonly [Name in keyof Declared]: ReturnType<Declared[Name]> } {
-  const made = Object.entries(methods).map(([name, make]) => [name, make(`${service}.${name}`)]);
-  return Object.fromEntries(made);
+  const entries = Object.entries(methods).map(([name, make]) => [name, make(`${service}.${name}`)]);
+  return Object.fromEntries(entries);
 }
 
 /**
@@ -182,10 +182,10 @@ export type LocalEndpoints<Service> = {
 };
 
 /** Binds each method of a service to its handler. */
-export function serve<Service extends Record<string, AnyMethod>, Given extends Handlers<Service>>(
+export function serve<Service extends Record<string, AnyMethod>, Bound extends Handlers<Service>>(
   service: Service,
-  handlers: Given,
-): { readonly [Name in keyof Service]: Endpoint<Service[Name], Given[Name]> } {
+  handlers: Bound,
+): { readonly [Name in keyof Service]: Endpoint<Service[Name], Bound[Name]> } {
   const endpoints = Object.entries(service).map(([name, method]) => {
     const handler = handlers[name] as (request: unknown, caller: RpcCaller) => unknown;
     const { request, response } = method, isOneWay = method instanceof OneWayMethod;

@@ -62,7 +62,7 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "metadata has replaced",
     of: ORDER,
     file: PENDING_APPEND,
-    from: " && openSegmentOf(known).number === led.number;",
+    from: " && openSegmentOf(info).number === led.number;",
     to: ";",
   }),
   lostAppendSentAgain: tested("a forwarded append is retried only if it had no effect", {

@@ -363,8 +363,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a node id that returns with a different incarnation is rejected",
     edits: [{
       file: "server/metadata/state.ts",
-      from: "    if (known && known.incarnation !== node.incarnation) {",
-      to: "    if (known && node.incarnation === node.host) {",
+      from: "    if (registered && registered.incarnation !== node.incarnation) {",
+      to: "    if (registered && node.incarnation === node.raftHost) {",
     }, {
       file: "server/cluster/membership/join.ts",
       from: "  if (registered && registered.incarnation !== node.incarnation) {",
@@ -431,8 +431,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "trimmed messages never reappear",
     edits: [{
       file: "server/metadata/state.ts",
-      from: "    partition.segments.splice(0, goes);\n",
-      to: "    const gone = partition.segments.splice(0, goes);\n" +
+      from: "    partition.segments.splice(0, deletedCount);\n",
+      to: "    const gone = partition.segments.splice(0, deletedCount);\n" +
         "    Object.assign(partition, { gone });\n",
     }, {
       file: "server/metadata/state.ts",

@@ -191,7 +191,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/partitions/read/leader_epoch.ts",
     from: "number <= leaderEpoch && (count ?? 0) > 0",
     to:
-      "    (known.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +
+      "    (info.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +
       "    (count ?? 0) > 0",
   }),
   producerKept: rare("batches of a compacted log have no producer and no transaction", {
@@ -220,7 +220,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     rewrites("predates a replacement"),
     {
       file: "server/metadata/state.ts",
-      from: "    if (isJoined) goes--;",
+      from: "    if (isJoined) deletedCount--;",
       to: "",
     },
   ),

@@ -41,8 +41,8 @@ export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     "trimPartition retains",
     {
       file: STATE,
-      from: "foldedRangeOf(partition, wanted)?.number ?? wanted;",
-      to: "wanted;",
+      from: "foldedRangeOf(partition, bounded)?.number ?? bounded;",
+      to: "bounded;",
     },
   ),
   lostManifestSwept: nodeBug("F2: a missing manifest causes no deletion", "manifest is lost", {

@@ -86,8 +86,8 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   endWithoutNumber: tested("T3: a marker identifies its transaction", {
     name: "leaves a later transaction open",
     file: APPENDER,
-    from: "const hasEnded = known !== null &&",
-    to: "const hasEnded = known !== null && openFrom === null &&",
+    from: "const hasEnded = latest !== null &&",
+    to: "const hasEnded = latest !== null && openFrom === null &&",
   }),
   doneFromMemory: tested("T4: a partition completes a transaction only with a committed record", {
     name: "only when a record is committed",
@@ -99,7 +99,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "ends during its verification",
     of: APPENDER,
     file: TABLE,
-    from: "if (known !== null && transaction <= known.number) {",
+    from: "if (latest !== null && transaction <= latest.number) {",
     to: "if (false) {",
   }),
   nextBeginsEarly: tested(

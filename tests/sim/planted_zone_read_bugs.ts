@@ -63,7 +63,7 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a leader's high watermark applies only to its segment",
     file: FOLLOWED_TEST,
     filter: "when it is sealed",
-  }, { file: FOLLOWED, from: "if (known?.number === number)", to: "if (known)" }),
+  }, { file: FOLLOWED, from: "if (existing?.number === number)", to: "if (existing)" }),
   preferredNodeIsNoReplica: foundBy({
     rule: "a consumer is redirected only to a replica of the open segment",
     filter: "is redirected only to",

@@ -36,8 +36,8 @@ export class ConnectionAppends {
 
   /** Returns the partition's log start offset according to local metadata. */
   startOffset(partition: string): number {
-    const known = this.#routes.partitionNow(partition);
-    return known === undefined ? 0 : logStartOffsetOf(known);
+    const info = this.#routes.partitionNow(partition);
+    return info === undefined ? 0 : logStartOffsetOf(info);
   }
 
   /**
@@ -50,15 +50,15 @@ export class ConnectionAppends {
     waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
-    const known = this.#routes.partitionNow(partition); // an unknown partition is rejected later
+    const info = this.#routes.partitionNow(partition); // an unknown partition is rejected later
     // Use the string from metadata, which map lookups can compare by identity.
-    const name = known?.name ?? partition;
+    const name = info?.name ?? partition;
     const queue = this.#context.queues.get(name);
     let producer: TransactionalProducer | null = null;
     try {
       if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
       queue?.validateOrder(batch);
-      if (known !== undefined) this.#checks.check(batch, known.topic);
+      if (info !== undefined) this.#checks.check(batch, info.topic);
     } catch (error) {
       if (error instanceof CheckPostponedError) this.postpone(name)();
       return waiter.reject(error);

@@ -174,9 +174,9 @@ export class PendingAppend implements BatchesWaiter {
   #maySkipRouting(led: OpenSegment): boolean {
     const { routes } = this.#context;
     if (this.producer !== null || routes.hasUnavailable) return false;
-    const known = routes.partitionNow(this.partition);
+    const info = routes.partitionNow(this.partition);
     // ⛔ Metadata may already have the next segment while this one is not yet closed.
-    return known !== undefined && openSegmentOf(known).number === led.number;
+    return info !== undefined && openSegmentOf(info).number === led.number;
   }
 
   /** Returns false, without side effects, if the segment can't accept the append immediately. */

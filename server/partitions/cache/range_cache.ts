@@ -139,8 +139,8 @@ export class RangeCache {
   }
 
   /** Starts a load. Returns `null` if the range doesn't fit. */
-  load<Value>(kind: RangeKind<Value>, wanted: RangeLoad<Value>): CachedRange<Value> | null {
-    const { end = 1, expectedBytes, key, load, priority, start = 0 } = wanted;
+  load<Value>(kind: RangeKind<Value>, request: RangeLoad<Value>): CachedRange<Value> | null {
+    const { end = 1, expectedBytes, key, load, priority, start = 0 } = request;
     if (!this.makeSpace(kind, { bytes: expectedBytes, priority })) return null;
     const range = Object.assign(new CachedRange(kind, key), { start, end, pins: 1 });
     this.#add(range, expectedBytes);

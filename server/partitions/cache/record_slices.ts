@@ -32,13 +32,13 @@ export interface SegmentLocation {
 /** Returns a view of the requested messages. The input must contain the requested offset. */
 export function sliceMessages(
   { bytes, count, firstOffset }: LocatedMessages,
-  wanted: RequestedMessages,
+  requested: RequestedMessages,
 ): LocatedMessages {
-  const { maxBytes, offset } = wanted;
-  const isAll = offset === firstOffset && count <= wanted.count && bytes.length <= maxBytes;
+  const { maxBytes, offset } = requested;
+  const isAll = offset === firstOffset && count <= requested.count && bytes.length <= maxBytes;
   if (isAll) return { bytes, count, firstOffset };
   const records = { bytes, firstOffset, firstPosition: firstOffset };
-  const limits = { maxBytes, maxRecords: wanted.count };
+  const limits = { maxBytes, maxRecords: requested.count };
   const slice = sliceRecords(records, { by: "offset", at: offset }, limits);
   return { bytes: slice.bytes, count: slice.entryCount, firstOffset: slice.firstOffset };
 }

@@ -100,29 +100,29 @@ export async function findAborts(
   const { cache } = routes;
   // Reload the list once the segment is sealed, because a seal with data loss may have lost abort markers.
   const key = `${source.partition}/${source.segment} ${source.isLength}`;
-  const found = cache.find(ABORT_LISTS, key), known = found?.value ?? new SegmentAborts();
-  const cached = found ?? cache.put(ABORT_LISTS, { key, value: known, priority: "blocking" });
+  const found = cache.find(ABORT_LISTS, key), aborts = found?.value ?? new SegmentAborts();
+  const cached = found ?? cache.put(ABORT_LISTS, { key, value: aborts, priority: "blocking" });
   if (found !== null) cache.touch(found);
-  while (known.knownBefore <= source.position) {
-    const reading = known.reading ??= loadNewAborts(routes, source, known).finally(() => {
-      known.reading = null;
+  while (aborts.knownBefore <= source.position) {
+    const reading = aborts.reading ??= loadNewAborts(routes, source, aborts).finally(() => {
+      aborts.reading = null;
       if (cached !== null) cache.resize(cached);
     });
     // Loading from the bucket may take hundreds of sequential requests. They continue in the background.
-    const isLeft = source.isNonBlocking && source.replicas.length === 0 &&
+    const wouldBlock = source.isNonBlocking && source.replicas.length === 0 &&
       await Promise.race([reading, nextTurn(routes.clock).then(() => true)]);
-    if (isLeft) throw new WouldBlockError(reading.catch(() => {}));
+    if (wouldBlock) throw new WouldBlockError(reading.catch(() => {}));
     await reading;
   }
-  return known.within(start, end);
+  return aborts.within(start, end);
 }
 
 async function loadNewAborts(
   routes: Routes,
   source: AbortSource,
-  known: SegmentAborts,
+  aborts: SegmentAborts,
 ): Promise<void> {
-  const { knownBefore } = known;
+  const { knownBefore } = aborts;
   const parts: (readonly AbortedRange[])[] = [];
   for (let requested = source;;) {
     const { beforeAt, ranges } = await readFromAnySource(routes, { ...requested, knownBefore });
@@ -130,8 +130,8 @@ async function loadNewAborts(
     if (beforeAt === null || beforeAt < knownBefore) break;
     requested = { ...source, position: beforeAt, isLength: false };
   }
-  for (const ranges of parts.reverse()) known.add(ranges);
-  known.knownBefore = source.position + 1;
+  for (const ranges of parts.reverse()) aborts.add(ranges);
+  aborts.knownBefore = source.position + 1;
 }
 
 /** Tries the local replica, then the other replicas with connected nodes first, and finally the bucket. */

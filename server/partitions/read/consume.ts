@@ -69,9 +69,7 @@ export async function routeConsumeAny(
   { confirmLeadership, count }: { confirmLeadership: () => LeadershipCheck; count: number },
 ): Promise<ConsumedEntries> {
   const openSegments = () =>
-    partitions.map((name) => routes.partitionNow(name)).map((known) =>
-      known && openSegmentOf(known)
-    );
+    partitions.map((name) => routes.partitionNow(name)).map((info) => info && openSegmentOf(info));
   const before = openSegments();
   for (const isUnconfirmed of [true, false]) {
     for (const partition of partitions) {

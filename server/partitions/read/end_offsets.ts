@@ -64,21 +64,21 @@ export async function findEndOffsets(
   partitions: Iterable<string>,
 ): Promise<Map<string, PartitionEnd>> {
   const byLeader = Map.groupBy(partitions, (name) => {
-    const known = routes.partitionNow(name);
-    return known && openSegmentOf(known).leader;
+    const info = routes.partitionNow(name);
+    return info && openSegmentOf(info).leader;
   });
   byLeader.delete(undefined);
   const ends = new Map<string, PartitionEnd>();
   await Promise.all([...byLeader].map(async ([leader, names]) => {
     for (let start = 0; start < names.length; start += PARTITIONS_MAX) {
-      const some = names.slice(start, start + PARTITIONS_MAX);
+      const page = names.slice(start, start + PARTITIONS_MAX);
       const found = leader === routes.nodeId
-        ? localEndOffsets(routes, some)
-        : await END_OFFSETS_RPC.partitionEndOffsets.call(routes.peers, leader!, some).catch(() =>
+        ? localEndOffsets(routes, page)
+        : await END_OFFSETS_RPC.partitionEndOffsets.call(routes.peers, leader!, page).catch(() =>
           null
         );
       if (found === null) return; // further calls to this leader would fail too
-      for (const [i, end] of found.entries()) if (end !== null) ends.set(some[i]!, end);
+      for (const [i, end] of found.entries()) if (end !== null) ends.set(page[i]!, end);
     }
   }));
   return ends;
@@ -87,9 +87,9 @@ export async function findEndOffsets(
 /** Returns the end offsets of the partitions that this node leads, and `null` for the others. */
 export function localEndOffsets(routes: Routes, names: readonly string[]): (PartitionEnd | null)[] {
   return names.map((name) => {
-    const known = routes.partitionNow(name);
+    const info = routes.partitionNow(name);
     const led = routes.segments.led(name);
-    const isOpen = known !== undefined && led?.number === openSegmentOf(known).number;
+    const isOpen = info !== undefined && led?.number === openSegmentOf(info).number;
     if (!isOpen) return null;
     const { highWatermark: next, cursorOffset: cursor, number: segment, transactions } = led;
     return { next, cursor, segment, transactions, mayBeEnd: led.writer.mayBeEnd };

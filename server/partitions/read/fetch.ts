@@ -73,22 +73,22 @@ function tryFastPath(
   spec: FetchSpec,
 ): Promise<FetchedMessages> | null {
   const { count, isUncommitted, maxBytes, offset, topicId = null } = spec;
-  const known = routes.partitionNow(partition);
-  if (known === undefined || count === 0 || topicId !== null) return null;
-  const { baseOffset, number: segment } = openSegmentOf(known);
+  const info = routes.partitionNow(partition);
+  if (info === undefined || count === 0 || topicId !== null) return null;
+  const { baseOffset, number: segment } = openSegmentOf(info);
   const led = routes.segments.led(partition);
-  const startOffset = logStartOffsetOf(known);
+  const startOffset = logStartOffsetOf(info);
   if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
   if (offset >= led.readableEndOffset || offset >= leaderEndOffsetOf(led, spec)) return null;
   if (!isUncommitted && led.transactions.abortsAt !== null) return null;
-  if (routes.mayMissTombstones(known)) return null;
+  if (routes.mayMissTombstones(info)) return null;
   const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
   return readLeaderSegment(routes, led, request).then((entries) => ({
     ...entries,
     lastStableOffset: lastStableOffsetOf(entries),
     leaderEpoch: segment,
     startOffset,
-    topicId: routes.topicIds.of(known.topic),
+    topicId: routes.topicIds.of(info.topic),
   }), () => retryWhileStale(routes, partition, spec));
 }
 
@@ -98,24 +98,24 @@ async function retryWhileStale(
   spec: FetchSpec,
 ): Promise<FetchedMessages> {
   for (let isRefreshed = false;;) {
-    const known = await routes.mustFindPartition(partition, spec.topicId);
-    if (!isRefreshed && spec.count > 0 && routes.mayMissTombstones(known)) {
+    const info = await routes.mustFindPartition(partition, spec.topicId);
+    if (!isRefreshed && spec.count > 0 && routes.mayMissTombstones(info)) {
       await routes.refresh(`${partition} may have been compacted`);
       isRefreshed = true;
       continue;
     }
     const place = {
-      topicId: routes.topicIds.of(known.topic),
-      startOffset: logStartOffsetOf(known),
+      topicId: routes.topicIds.of(info.topic),
+      startOffset: logStartOffsetOf(info),
     };
     try {
-      validateOffset(known, spec.offset);
-      if (spec.count === 0) return emptyFetchAt(routes, viewOf(routes, known), spec.offset)!;
-      const found = await readVisible(routes, known, spec);
+      validateOffset(info, spec.offset);
+      if (spec.count === 0) return emptyFetchAt(routes, viewOf(routes, info), spec.offset)!;
+      const found = await readVisible(routes, info, spec);
       if (found !== "stale") return { ...found, ...place };
     } catch (error) {
       // If the partition was deleted during the fetch, the next iteration reports it.
-      if (routes.partitionNow(partition)?.topicEpoch === known.topicEpoch) throw error;
+      if (routes.partitionNow(partition)?.topicEpoch === info.topicEpoch) throw error;
     }
   }
 }
@@ -123,14 +123,14 @@ async function retryWhileStale(
 /** Reads the segment that contains the offset, and filters aborted transactions. */
 async function readVisible(
   routes: Routes,
-  known: PartitionInfo,
+  info: PartitionInfo,
   spec: FetchSpec,
 ): Promise<FetchedMessages | "stale"> {
-  const own = viewOf(routes, known);
-  const view = isInZone(routes, own.open, spec) ? routes.followed.of(known).extend(own) : own;
-  const entry = segmentAt(known, spec.offset);
+  const own = viewOf(routes, info);
+  const view = isInZone(routes, own.open, spec) ? routes.followed.of(info).extend(own) : own;
+  const entry = segmentAt(info, spec.offset);
   const segment = isFolded(entry)
-    ? await foldedSegmentAt(routes, { partition: known, range: entry }, spec)
+    ? await foldedSegmentAt(routes, { partition: info, range: entry }, spec)
     : entry;
   if (segment === null) return "stale";
   const found = segment === view.open
@@ -148,7 +148,7 @@ async function readVisible(
   } catch (error) {
     found.release?.();
     // The segment with the abort list may have been deleted or compacted.
-    const now = routes.partitionNow(known.name);
+    const now = routes.partitionNow(info.name);
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
@@ -290,10 +290,10 @@ export function emptyFetchFrom(
   offset: number,
   isolation: Isolation = {},
 ): FetchedMessages | null {
-  const known = routes.partitionNow(partition);
-  if (known === undefined) return null;
+  const info = routes.partitionNow(partition);
+  if (info === undefined) return null;
   const led = routes.segments.led(partition);
-  const open = openSegmentOf(known);
+  const open = openSegmentOf(info);
   if (
     led?.number !== open.number || leaderEndOffsetOf(led, isolation) !== offset ||
     !led.writer.mayBeEnd
@@ -303,7 +303,7 @@ export function emptyFetchFrom(
   const { highWatermark, transactions } = led;
   return emptyFetchAt(
     routes,
-    { partition: known, open, aborted: known.aborted, highWatermark, transactions },
+    { partition: info, open, aborted: info.aborted, highWatermark, transactions },
     offset,
   );
 }

@@ -38,12 +38,12 @@ export function fetchPastHoles(
 ): Promise<EntriesAndLoss> {
   const read = () => fetchPartition(routes, partition, spec);
   return routes.decompression.readInTurn(read).catch(async (error) => {
-    const known = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
-    if (known === undefined) throw error;
-    const { offset } = spec, segment = segmentAt(known, offset);
+    const current = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
+    if (current === undefined) throw error;
+    const { offset } = spec, segment = segmentAt(current, offset);
     // Skip only holes that are recorded in metadata. A corrupt replica may still be repaired.
     if (isHole(segment)) return blankUntil(offset, segment.baseOffset + segment.count!);
-    const unknownFrom = firstUnknownOutcome(known, offset);
+    const unknownFrom = firstUnknownOutcome(current, offset);
     if (unknownFrom === Infinity || spec.isUncommitted) throw error;
     return offset < unknownFrom
       ? await fetchPartition(routes, partition, {

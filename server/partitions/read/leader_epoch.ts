@@ -30,21 +30,21 @@ export function checkLeaderEpoch(
   partition: string,
   leaderEpoch: number,
 ): Promise<void> | undefined {
-  const known = routes.partitionNow(partition);
-  const isKnown = known !== undefined && leaderEpoch >= known.topicEpoch &&
-    leaderEpoch <= openSegmentOf(known).number;
-  return isKnown ? undefined : checkNow(routes, partition, leaderEpoch);
+  const info = routes.partitionNow(partition);
+  const isValid = info !== undefined && leaderEpoch >= info.topicEpoch &&
+    leaderEpoch <= openSegmentOf(info).number;
+  return isValid ? undefined : checkNow(routes, partition, leaderEpoch);
 }
 
 async function checkNow(routes: Routes, partition: string, leaderEpoch: number): Promise<void> {
   await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
-  const known = await routes.mustFindPartition(partition);
-  if (leaderEpoch < known.topicEpoch) {
+  const info = await routes.mustFindPartition(partition);
+  if (leaderEpoch < info.topicEpoch) {
     throw new FencedLeaderEpochError(
       `leader epoch ${leaderEpoch} of ${partition} belongs to a deleted topic of the same name`,
     );
   }
-  const { number } = openSegmentOf(known);
+  const { number } = openSegmentOf(info);
   if (leaderEpoch > number) {
     throw new UnknownLeaderEpochError(
       `leader epoch ${leaderEpoch} of ${partition} is newer than the current epoch ${number}`,
@@ -74,32 +74,32 @@ export async function routeEpochEnd(
   partition: string,
   leaderEpoch: number,
 ): Promise<EpochEnd> {
-  let known = await routes.mustFindPartition(partition);
-  if (leaderEpoch > openSegmentOf(known).number) {
+  let info = await routes.mustFindPartition(partition);
+  if (leaderEpoch > openSegmentOf(info).number) {
     await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
-    known = await routes.mustFindPartition(partition);
+    info = await routes.mustFindPartition(partition);
   }
-  const open = openSegmentOf(known);
+  const open = openSegmentOf(info);
   if (leaderEpoch > open.number) return { leaderEpoch: -1, endOffset: -1 };
   if (leaderEpoch === open.number) {
     const endOffset = await findHighWatermark(routes, partition);
     // If the segment was sealed in the meantime, `endOffset` belongs to a later epoch.
-    known = await routes.mustFindPartition(partition);
-    if (openSegmentOf(known) !== open) return await routeEpochEnd(routes, partition, leaderEpoch);
+    info = await routes.mustFindPartition(partition);
+    if (openSegmentOf(info) !== open) return await routeEpochEnd(routes, partition, leaderEpoch);
     if (endOffset > open.baseOffset) return { leaderEpoch, endOffset };
   }
   // Most epochs without messages have no segment in metadata.
   const hasMessages = ({ count, number }: SegmentInfo) => number <= leaderEpoch && (count ?? 0) > 0;
   let last: SegmentInfo | undefined;
-  for (const entry of known.segments.filter(hasMessages).reverse()) {
+  for (const entry of info.segments.filter(hasMessages).reverse()) {
     // An idle consumer repeats this request after each new epoch. If the epoch ends a folded range (see
     // `metadata/folds.ts`), respond without reading the range's manifest from the bucket.
     last = lastNumberOf(entry) <= leaderEpoch
       ? entry
-      : [...await segmentsIn(routes, { partition: known, entry })].findLast(hasMessages);
+      : [...await segmentsIn(routes, { partition: info, entry })].findLast(hasMessages);
     if (last !== undefined) break;
   }
-  const firstOffset = logStartOffsetOf(known);
+  const firstOffset = logStartOffsetOf(info);
   if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all were deleted
   return {
     leaderEpoch: lastNumberOf(last),

@@ -144,8 +144,8 @@ export async function readLeaderSegment(
 export function ledBy(routes: Routes, request: ReadOpenRequest): OpenSegment | null {
   const led = routes.segments.led(request.partition);
   if (led?.number !== request.segment) return null;
-  const known = routes.partitionNow(request.partition);
-  return known && openSegmentOf(known).number === request.segment ? led : null;
+  const info = routes.partitionNow(request.partition);
+  return info && openSegmentOf(info).number === request.segment ? led : null;
 }
 
 /** Returns the leader's high watermark or last stable offset, depending on the isolation level. */

@@ -140,8 +140,8 @@ async function readAnyReplica(
       failure = error;
     }
   }
-  const call = (wanted: RequestedMessages, memory?: ResponseMemory) =>
-    callReplicas(routes, { segment, memory, failure }, { ...request, ...wanted });
+  const call = (range: RequestedMessages, memory?: ResponseMemory) =>
+    callReplicas(routes, { segment, memory, failure }, { ...request, ...range });
   const { count = null } = segment;
   // Open segments are not cached, because a prefetch could read past the high watermark.
   if (count === null) return await call(request);

@@ -56,8 +56,8 @@ export async function routeOffsetAt(
   { stopsAtHole = false } = {},
 ): Promise<TimedOffset | null> {
   const firstOffset = () => {
-    const known = routes.partitionNow(partition);
-    return known && logStartOffsetOf(known);
+    const info = routes.partitionNow(partition);
+    return info && logStartOffsetOf(info);
   };
   for (;;) {
     const before = firstOffset();
@@ -79,14 +79,14 @@ async function findOffsetAt(
     ? await largestTimestamp(routes, partition)
     : Math.max(0, time); // negative timestamps never match
   if (timestampMs < 0) return null;
-  const { known, openEnd, segments } = await segmentsNow(routes, partition);
-  const topicId = routes.topicIds.of(known.topic);
-  const first = logStartOffsetOf(known);
+  const { info, openEnd, segments } = await segmentsNow(routes, partition);
+  const topicId = routes.topicIds.of(info.topic);
+  const first = logStartOffsetOf(info);
   const isSkipped = ({ count, timestampMsMax }: SegmentInfo) =>
     count !== null && timestampMsMax >= 0 && timestampMsMax < timestampMs;
   for (const entry of segments.filter((entry) => !isSkipped(entry))) {
     for (
-      const segment of await segmentsIn(routes, { partition: known, entry, sinceMs: timestampMs })
+      const segment of await segmentsIn(routes, { partition: info, entry, sinceMs: timestampMs })
     ) {
       const { baseOffset, count } = segment;
       const end = count === null ? openEnd : baseOffset + count;
@@ -109,27 +109,27 @@ async function findOffsetAt(
 async function segmentsNow(
   routes: Routes,
   partition: string,
-): Promise<{ known: PartitionInfo; openEnd: number; segments: readonly SegmentInfo[] }> {
+): Promise<{ info: PartitionInfo; openEnd: number; segments: readonly SegmentInfo[] }> {
   for (;;) {
-    const known = await routes.mustFindPartition(partition);
-    const open = openSegmentOf(known);
+    const info = await routes.mustFindPartition(partition);
+    const open = openSegmentOf(info);
     const openEnd = await findHighWatermark(routes, partition);
     if (openSegmentOf(await routes.mustFindPartition(partition)) === open) {
-      return { known, openEnd, segments: [...known.segments] };
+      return { info, openEnd, segments: [...info.segments] };
     }
   }
 }
 
 /** Returns the largest timestamp in a partition, or −1 if no message has one. */
 async function largestTimestamp(routes: Routes, partition: string): Promise<number> {
-  const { known, openEnd, segments } = await segmentsNow(routes, partition);
-  const topicId = routes.topicIds.of(known.topic);
+  const { info, openEnd, segments } = await segmentsNow(routes, partition);
+  const topicId = routes.topicIds.of(info.topic);
   const lookup = new TimeLookup(routes, { partition, topicId, timestampMs: 0 });
-  const first = logStartOffsetOf(known);
+  const first = logStartOffsetOf(info);
   let largestMs = -1;
   for (const entry of segments) {
-    const isKnown = entry.timestampMsMax >= 0;
-    const parts = isKnown ? [entry] : await segmentsIn(routes, { partition: known, entry });
+    const hasTimestamp = entry.timestampMsMax >= 0;
+    const parts = hasTimestamp ? [entry] : await segmentsIn(routes, { partition: info, entry });
     for (const { baseOffset, count, timestampMsMax } of parts) {
       let ms = count === null ? -1 : timestampMsMax;
       const end = count === null ? openEnd : baseOffset + count;

@@ -71,15 +71,15 @@ export class ZoneFetch {
    */
   preferredReplica(partition: string): number | null {
     const { isAvailable, routes } = this.#parts;
-    const known = this.#find(partition);
-    if (known === undefined) return null;
-    const { leader, replicas } = openSegmentOf(known);
+    const info = this.#find(partition);
+    if (info === undefined) return null;
+    const { leader, replicas } = openSegmentOf(info);
     if (this.isLocal && replicas.includes(routes.nodeId)) return null;
     const nearby = replicas.filter((id) =>
       routes.zones.zoneOf(id) === this.#rack && isAvailable(id)
     );
     if (nearby.includes(leader)) return leader;
-    if (nearby.length > 0) return nearby[known.index % nearby.length]!;
+    if (nearby.length > 0) return nearby[info.index % nearby.length]!;
     // After a rollover the zone may have no replica. Redirect to the leader instead of forwarding every fetch.
     return this.isLocal && isAvailable(leader) ? leader : null;
   }
@@ -94,14 +94,14 @@ export class ZoneFetch {
     { leaderEpoch, offset, ...isolation }: { offset: number; leaderEpoch: number } & Isolation,
   ): FetchedMessages | "cutOff" | null {
     const { routes } = this.#parts;
-    const known = this.isLocal ? this.#find(partition) : undefined;
-    if (known === undefined) return null;
-    const { leader, number } = openSegmentOf(known);
+    const info = this.isLocal ? this.#find(partition) : undefined;
+    if (info === undefined) return null;
+    const { leader, number } = openSegmentOf(info);
     const isEpochKnown = leaderEpoch < 0 ||
-      (leaderEpoch >= known.topicEpoch && leaderEpoch <= number);
+      (leaderEpoch >= info.topicEpoch && leaderEpoch <= number);
     if (leader === routes.nodeId || !isEpochKnown) return null;
-    const followed = routes.followed.of(known);
-    const view = followed.extend(viewOf(routes, known));
+    const followed = routes.followed.of(info);
+    const view = followed.extend(viewOf(routes, info));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
     // A fetch that fails here doesn't wait for its RPC. If each one sent an RPC, client retries would use up all RPC

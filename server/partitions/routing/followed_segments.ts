@@ -79,8 +79,8 @@ export class FollowedSegments {
    */
   of(partition: PartitionInfo): FollowedSegment {
     const { number } = openSegmentOf(partition);
-    const known = this.#byPartition.get(partition);
-    if (known?.number === number) return known;
+    const existing = this.#byPartition.get(partition);
+    if (existing?.number === number) return existing;
     const followed = new FollowedSegment(number);
     this.#byPartition.set(partition, followed);
     return followed;

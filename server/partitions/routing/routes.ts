@@ -224,9 +224,9 @@ export class Routes {
   ): Promise<T> {
     const deadlineMs = this.clock.nowMs() + REQUEST_TIMEOUT_MS;
     const call = { partition, attempt, isRead, deadlineMs };
-    const known = this.partitionNow(partition);
-    if (known === undefined) return this.#callAgain(call, null);
-    const segment = openSegmentOf(known);
+    const info = this.partitionNow(partition);
+    if (info === undefined) return this.#callAgain(call, null);
+    const segment = openSegmentOf(info);
     return this.#callOnce(call, segment, REQUEST_TIMEOUT_MS, () => this.#callAgain(call, segment));
   }
 
@@ -342,8 +342,8 @@ export class Routes {
   async mustFindPartition(partition: string, id: string | null = null): Promise<PartitionInfo> {
     const hasTopicId = (found: PartitionInfo) =>
       id === null || this.topicIds.of(found.topic) === id;
-    const known = this.partitionNow(partition);
-    if (known && hasTopicId(known)) return known;
+    const info = this.partitionNow(partition);
+    if (info && hasTopicId(info)) return info;
     await this.refresh(
       `partition ${partition}${id === null ? "" : ` with topic id ${id}`} is unknown on this node`,
     );

@@ -52,9 +52,9 @@ export class Takeovers {
   async awaitSuccessor(partition: string): Promise<void> {
     const { clock, metadata, peers } = this.#parts;
     for (;;) {
-      const known = metadata.state.partitions.get(partition);
-      if (known === undefined) return;
-      const { leader, replicas } = openSegmentOf(known);
+      const info = metadata.state.partitions.get(partition);
+      if (info === undefined) return;
+      const { leader, replicas } = openSegmentOf(info);
       const leftMs = peers.disconnectedSinceMs(leader) + SUCCESSOR_MS_MAX - clock.nowMs();
       // A partition with a single replica can't fail over.
       if (leftMs === Infinity || leftMs < 1 || replicas.length === 1) return;

@@ -198,10 +198,10 @@ export class WatermarkWatcher {
 
   #watch(partition: string, isUncommitted: boolean): WatchedPartition {
     const segment = openSegmentAt(this.#routes, partition);
-    const known = this.#watchedBy(isUncommitted).get(partition);
-    if (known !== undefined) {
-      if (known.segment === segment && this.#isFollowed(partition, known)) return known;
-      known.wakeAll();
+    const existing = this.#watchedBy(isUncommitted).get(partition);
+    if (existing !== undefined) {
+      if (existing.segment === segment && this.#isFollowed(partition, existing)) return existing;
+      existing.wakeAll();
     }
     const watched = new WatchedPartition(segment, isUncommitted);
     this.#watchedBy(isUncommitted).set(partition, watched);
@@ -345,8 +345,8 @@ export async function longPollAsLeader(
 }
 
 function openSegmentAt(routes: Routes, partition: string): SegmentInfo | undefined {
-  const known = routes.partitionNow(partition);
-  return known && openSegmentOf(known);
+  const info = routes.partitionNow(partition);
+  return info && openSegmentOf(info);
 }
 
 /** Serves {@link LEADER_READ_RPC}. */

@@ -264,12 +264,12 @@ export class ReplicaCopier {
     }
     // ⛔ Read it back even if there is no digest to compare with: the corrupt replica is deleted next.
     const own = await digestOf(replacement.log!, crc32c);
-    const theirs = await others.digest(source.from, replacement.target).catch((error) => {
+    const remote = await others.digest(source.from, replacement.target).catch((error) => {
       // The source replica is also corrupt. Rely on the checksums of the copied frames.
       if (error instanceof RemoteCorruptionError) return null;
       throw error;
     });
-    if (theirs === null || isSameDigest(theirs, own)) return;
+    if (remote === null || isSameDigest(remote, own)) return;
     await replacement.discard();
     const { partition, segment } = replacement;
     throw new Error(
@@ -300,8 +300,8 @@ export function segmentWith(
   metadata: MetadataState,
   { generation = 0, partition, segment }: SegmentTarget,
 ): SegmentInfo | undefined {
-  const known = metadata.partitions.get(partition);
-  const info = known && segmentOf(known, segment);
+  const partitionInfo = metadata.partitions.get(partition);
+  const info = partitionInfo && segmentOf(partitionInfo, segment);
   return info?.generation === generation ? info : undefined;
 }
 

@@ -608,8 +608,8 @@ export class Replicas {
 
   #replicaOf(target: SegmentTarget): Replica {
     const name = logNameOf(target);
-    const known = this.#live.get(name);
-    if (known) return known;
+    const existing = this.#live.get(name);
+    if (existing) return existing;
     const durability = this.#parts.metadata().partitions.get(target.partition)?.topic.durability ??
       null;
     const emit = emitterOf(this.#parts.events, target);

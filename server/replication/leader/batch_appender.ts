@@ -220,19 +220,19 @@ export class BatchAppender {
     const { clock, writer } = this.#parts;
     for (let wait = this.#mustWait(true); wait !== null; wait = this.#mustWait(true)) await wait;
     const table = this.#table!;
-    const known = table.transactionOf(end.producerId);
-    const openFrom = known?.openFrom ?? null;
-    const hasEnded = known !== null &&
-      (known.number > end.transaction || (known.number === end.transaction && openFrom === null));
+    const latest = table.transactionOf(end.producerId);
+    const openFrom = latest?.openFrom ?? null;
+    const hasEnded = latest !== null &&
+      (latest.number > end.transaction || (latest.number === end.transaction && openFrom === null));
     if (hasEnded) return await writer.allCommitted();
     // A seal with data loss dropped the end of an earlier transaction. That transaction may have had a different
     // outcome, so it stays open until an administrator resolves it.
-    const isHanging = known !== null && openFrom !== null && known.number < end.transaction &&
-      known.epoch < end.producerEpoch;
+    const isHanging = latest !== null && openFrom !== null && latest.number < end.transaction &&
+      latest.epoch < end.producerEpoch;
     const rejection = isHanging || this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
     if (rejection !== null) await rejection; // throws
     if (isHanging) return await writer.allCommitted();
-    const ended = { ...end, producerEpoch: Math.max(end.producerEpoch, known?.epoch ?? 0) };
+    const ended = { ...end, producerEpoch: Math.max(end.producerEpoch, latest?.epoch ?? 0) };
     const position = writer.log.endPosition;
     const committed = this.#appendEnd(ended, openFrom);
     if (writer.log.endPosition !== position) {
@@ -271,12 +271,12 @@ export class BatchAppender {
 
   /** Returns the abort list for the next abort record. */
   #listWith(range: AbortedRange): AbortList {
-    const alone = { ranges: [range], beforeAt: this.#parts.writer.control.transactions.abortsAt };
+    const single = { ranges: [range], beforeAt: this.#parts.writer.control.transactions.abortsAt };
     const recent = this.#recentAborts;
-    const all = recent === null ? alone : { ...recent, ranges: [...recent.ranges, range] };
+    const all = recent === null ? single : { ...recent, ranges: [...recent.ranges, range] };
     const isFull = all.ranges.length >= (this.#parts.abortBatchSize ?? ABORT_BATCH_SIZE);
     this.#recentAborts = isFull ? null : all;
-    return isFull ? all : alone;
+    return isFull ? all : single;
   }
 
   /** Describes all producers of the partition. */

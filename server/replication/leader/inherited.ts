@@ -49,19 +49,19 @@ export interface Inheritance<T> {
 export async function readInherited<T>(
   parts: InheritedParts,
   { partition, segment }: SegmentTarget,
-  wanted: Inheritance<T>,
+  inheritance: Inheritance<T>,
 ): Promise<T | null> {
   const { clock, metadata } = parts;
   const deadlineMs = clock.nowMs() + REQUEST_TIMEOUT_MS / 2;
   for (let failures = 1;; failures++) {
     const info = metadata.state.partitions.get(partition);
-    const sealed = info && segmentOf(info, wanted.segmentIn(info) ?? 0);
+    const sealed = info && segmentOf(info, inheritance.segmentIn(info) ?? 0);
     if (sealed === undefined || sealed.number >= segment) return null;
-    const found = await readFromAnyReplica(parts, { partition, sealed }, wanted);
+    const found = await readFromAnyReplica(parts, { partition, sealed }, inheritance);
     if (found !== undefined) return found;
     if (clock.nowMs() >= deadlineMs) {
       throw new UnavailableError(
-        `failed to load the ${wanted.what} of ${partition}: no replica of segment ${sealed.number} is readable`,
+        `failed to load the ${inheritance.what} of ${partition}: no replica of segment ${sealed.number} is readable`,
       );
     }
     await sleep(clock, BACKOFF.delayMs(failures, parts.random));

@@ -167,8 +167,8 @@ export class OpenSegment {
       position: this.#cursorStart,
       emit: this.#emit,
       firstOffset: () => {
-        const known = metadata.state.partitions.get(this.#partition);
-        return known ? logStartOffsetOf(known) : 0;
+        const partition = metadata.state.partitions.get(this.#partition);
+        return partition ? logStartOffsetOf(partition) : 0;
       },
     });
   }

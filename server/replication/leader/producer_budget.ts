@@ -103,10 +103,10 @@ export class ProducerBudget {
 
   #dropIdle(): void {
     const idleBeforeMs = this.#clock.nowMs() - TABLE_IDLE_MS_MIN;
-    let looks = 0;
+    let scanned = 0;
     for (const [owner, entry] of this.#entries) {
       const isDone = this.#usedBytes <= this.#bytesMax || entry.usedMs > idleBeforeMs;
-      if (isDone || ++looks > SCANNED_MAX) return;
+      if (isDone || ++scanned > SCANNED_MAX) return;
       if (owner.maybeDropTable()) {
         this.remove(owner);
         this.#droppedTables++;

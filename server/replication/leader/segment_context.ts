@@ -63,7 +63,7 @@ export interface ReplicaLink {
   /** Sends records. Calls in the same event loop turn may be batched. */
   send: (node: number, append: ReplicatedAppend, listener: ReplicateListener) => void;
   producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
-  queues: (node: number, target: SegmentTarget, wanted: SealedQueues) => Promise<Uint8Array>;
+  queues: (node: number, target: SegmentTarget, query: SealedQueues) => Promise<Uint8Array>;
 }
 
 /** Dependencies that all open segments of a node share. */

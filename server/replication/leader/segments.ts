@@ -412,9 +412,11 @@ export class Segments {
   ): Promise<void> {
     const { metadata } = this.#context;
     // Preserve the producer state. Otherwise a concurrent retry would be stored as a duplicate.
-    const known = partition.producersSegment ?? Infinity;
-    if (known < firstSegment && !await this.#mayDeleteProducerState(partition, segment)) {
-      firstSegment = known;
+    const producersSegment = partition.producersSegment ?? Infinity;
+    if (
+      producersSegment < firstSegment && !await this.#mayDeleteProducerState(partition, segment)
+    ) {
+      firstSegment = producersSegment;
     }
     if (firstSegment <= partition.segments[0]!.number) return;
     // ⛔ Preserve the queue state. Otherwise the next leader would redeliver all messages.

@@ -144,8 +144,8 @@ export class SharedCursor {
       // Skip messages below the log start offset. The next move makes that durable.
       const from = this.#next = Math.max(this.#next, this.#firstOffset());
       const lastStableOffset = this.#lastStableOffset;
-      const wanted = consumers.reduce((sum, { count }) => sum + count, 0);
-      const count = Math.min(wanted, lastStableOffset - from, CONSUME_ENTRIES_MAX);
+      const requested = consumers.reduce((sum, { count }) => sum + count, 0);
+      const count = Math.min(requested, lastStableOffset - from, CONSUME_ENTRIES_MAX);
       // ⛔ Don't block later consumers: the leadership check may take seconds, and a message may arrive meanwhile.
       if (count <= 0) return void this.#respondEmpty(consumers);
       reading = from;

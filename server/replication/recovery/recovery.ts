@@ -375,10 +375,10 @@ function listsFromAtEnd(
   { responses, longest }: SealDecision,
   partition: PartitionInfo,
 ): number | null {
-  const known = responses.find(({ cursor, length }) =>
+  const exact = responses.find(({ cursor, length }) =>
     length === longest.length && cursor !== null
   );
-  return known ? known.listsFrom : partition.listsFrom ?? openSegmentOf(partition).number;
+  return exact ? exact.listsFrom : partition.listsFrom ?? openSegmentOf(partition).number;
 }
 
 /**
@@ -390,11 +390,11 @@ function transactionsAtEnd(
   { responses, longest }: SealDecision,
   partition: PartitionInfo,
 ): { firstUnstableOffset: number | null; abortedFrom: number | null } {
-  const known = responses.find(({ length, transactions }) =>
+  const exact = responses.find(({ length, transactions }) =>
     length === longest.length && transactions !== null
   );
   const first = partition.firstUnstableOffset ?? openSegmentOf(partition).baseOffset;
-  const { abortedFrom, firstUnstableOffset } = known?.transactions ??
+  const { abortedFrom, firstUnstableOffset } = exact?.transactions ??
     { firstUnstableOffset: first, abortedFrom: first };
   return { firstUnstableOffset, abortedFrom };
 }

@@ -65,7 +65,7 @@ interface CachedDigest {
 export class SharedDigests {
   readonly #crc32c: Crc32c;
   readonly #clock: Pick<Clock, "nowMs">;
-  readonly #known: WeakMap<Log, CachedDigest> = new WeakMap();
+  readonly #cached: WeakMap<Log, CachedDigest> = new WeakMap();
 
   constructor({ clock, crc32c }: { clock: Pick<Clock, "nowMs">; crc32c: Crc32c }) {
     this.#clock = clock;
@@ -75,20 +75,20 @@ export class SharedDigests {
   /** Caches a digest from a caller that has just read the complete log from disk. */
   remember(log: Log, digest: Digest): void {
     const untilMs = this.#clock.nowMs() + CACHE_TTL_MS;
-    this.#known.set(log, { length: digest.length, digest: Promise.resolve(digest), untilMs });
+    this.#cached.set(log, { length: digest.length, digest: Promise.resolve(digest), untilMs });
   }
 
   /** Returns the log's digest. Throws like {@link digestOf}. */
   of(log: Log): Promise<Digest> {
     const startMs = this.#clock.nowMs();
-    const before = this.#known.get(log);
+    const before = this.#cached.get(log);
     const isValid = before?.length === log.endPosition && log.damage.length === 0;
     if (isValid && startMs < before.untilMs) return before.digest;
     const digest = digestOf(log, this.#crc32c);
-    const known = { length: log.endPosition, digest, untilMs: Infinity };
-    this.#known.set(log, known);
+    const cached = { length: log.endPosition, digest, untilMs: Infinity };
+    this.#cached.set(log, cached);
     // Cache the digest for as long as it took to compute, because only slow computations cause retries.
-    digest.then(() => known.untilMs = 2 * this.#clock.nowMs() - startMs, () => known.untilMs = 0);
+    digest.then(() => cached.untilMs = 2 * this.#clock.nowMs() - startMs, () => cached.untilMs = 0);
     return digest;
   }
 }

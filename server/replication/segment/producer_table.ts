@@ -184,9 +184,9 @@ export class ProducerTable {
     const producer = this.#producers.get(batch.producerId);
     if (producer !== undefined) {
       validateEpoch(producer, batch);
-      const known = findDuplicate(producer, batch);
+      const original = findDuplicate(producer, batch);
       producer.lastSeenMs = nowMs;
-      if (known !== null) return known.offset;
+      if (original !== null) return original.offset;
       validateSequence(producer, batch);
     }
     const added = this.#add(producer, batch, { offset, nowMs });
@@ -248,13 +248,13 @@ export class ProducerTable {
    * @throws {TransactionEndingError | UnavailableError} The producer retries, and the coordinator is queried again.
    */
   validateBegin({ producerId, transaction }: ProducerTransaction): void {
-    const known = this.transactionOf(producerId);
-    if (known !== null && known.openFrom !== null) {
+    const latest = this.transactionOf(producerId);
+    if (latest !== null && latest.openFrom !== null) {
       throw new TransactionEndingError(
         `the previous transaction of producer ${producerId} is still open in this partition`,
       );
     }
-    if (known !== null && transaction <= known.number) {
+    if (latest !== null && transaction <= latest.number) {
       throw new TransactionEndingError(
         `the transaction of producer ${producerId} has already ended`,
       );
@@ -287,8 +287,8 @@ export class ProducerTable {
 
   /** Yields the open transactions, oldest first. */
   *openTransactions(): Iterable<ProducerTransaction & { readonly openFrom: number }> {
-    for (const { id: producerId, transaction: known } of this.#open ?? []) {
-      const { epoch: producerEpoch, number: transaction, openFrom } = known!;
+    for (const { id: producerId, transaction: latest } of this.#open ?? []) {
+      const { epoch: producerEpoch, number: transaction, openFrom } = latest!;
       yield { producerId, producerEpoch, transaction, openFrom: openFrom! };
     }
   }
@@ -493,10 +493,12 @@ function describe(producer: Producer, nowMs: number): ProducerDescription {
 /** Finds the original of a duplicate among the retained batches of the producer's current epoch. */
 function findDuplicate({ last }: Producer, batch: SequencedBatch): KnownBatch | null {
   if (batch.producerEpoch !== last?.epoch) return null;
-  let known: KnownBatch | null = last;
-  for (let i = 0; i < KNOWN_BATCHES && known?.epoch === last.epoch; i++) {
-    if (known.sequence === batch.baseSequence && known.messages === batch.recordCount) return known;
-    known = known.before;
+  let retained: KnownBatch | null = last;
+  for (let i = 0; i < KNOWN_BATCHES && retained?.epoch === last.epoch; i++) {
+    if (retained.sequence === batch.baseSequence && retained.messages === batch.recordCount) {
+      return retained;
+    }
+    retained = retained.before;
   }
   return null;
 }
@@ -528,27 +530,27 @@ function validateSequence({ id, last, transaction }: Producer, batch: SequencedB
 
 /** Drops all but the last {@link KNOWN_BATCHES} batches. Returns the number dropped. */
 function dropOld({ last }: Producer): number {
-  let known: KnownBatch | null = last;
-  for (let i = 1; i < KNOWN_BATCHES && known !== null; i++) known = known.before;
-  if (known === null) return 0;
-  const dropped = lengthOf(known.before);
-  known.before = null;
+  let retained: KnownBatch | null = last;
+  for (let i = 1; i < KNOWN_BATCHES && retained !== null; i++) retained = retained.before;
+  if (retained === null) return 0;
+  const dropped = lengthOf(retained.before);
+  retained.before = null;
   return dropped;
 }
 
 function lengthOf(last: KnownBatch | null): number {
   let length = 0;
-  for (let known = last; known !== null; known = known.before) length++;
+  for (let retained = last; retained !== null; retained = retained.before) length++;
   return length;
 }
 
 /** Returns the retained batches of the producer's current epoch, oldest first. */
 function knownBatches(last: KnownBatch | null): KnownBatch[] {
   const batches: KnownBatch[] = [];
-  let known: KnownBatch | null = last;
-  while (batches.length < KNOWN_BATCHES && known !== null && known.epoch === last?.epoch) {
-    batches.push(known);
-    known = known.before;
+  let retained: KnownBatch | null = last;
+  while (batches.length < KNOWN_BATCHES && retained !== null && retained.epoch === last?.epoch) {
+    batches.push(retained);
+    retained = retained.before;
   }
   return batches.reverse();
 }

@@ -29,12 +29,12 @@ export interface AbortListQuery {
  * @throws {UnavailableError} if the replica is missing the records, or isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
-export async function readAborts(source: LogSource, wanted: AbortListQuery): Promise<AbortList> {
-  const { isLength, position } = wanted;
+export async function readAborts(source: LogSource, query: AbortListQuery): Promise<AbortList> {
+  const { isLength, position } = query;
   const log = new BoundedLog(source, isLength ? position : position + 1);
   let at = isLength ? await lastListOf(log) : position;
   const lists: (readonly AbortedRange[])[] = [];
-  for (let count = 0; at !== null && at >= wanted.knownBefore && count < RANGES_MAX;) {
+  for (let count = 0; at !== null && at >= query.knownBefore && count < RANGES_MAX;) {
     const { beforeAt, ranges } = await listAt(log, at);
     lists.push(ranges);
     count += ranges.length;
