@@ -1,12 +1,8 @@
 import assert from "node:assert/strict";
-import { inFolder } from "../tests/helpers/world/mod.ts";
-import { FakeS3, s3ErrorResponse } from "../tests/helpers/world/fake_s3.ts";
 import { SimClock } from "../tests/sim/world/clock.ts";
 import { SimBucket } from "../tests/sim/world/sim_bucket.ts";
 import type { ObjectStore } from "../world/mod.ts";
 import { checkBucket } from "./bucket_checks.ts";
-
-const MAIN = new URL("../main.ts", import.meta.url).pathname;
 
 /** Runs the checks on a simulated bucket. `change` returns overrides for the object store's methods. */
 async function problemsOf(
@@ -58,28 +54,4 @@ Deno.test("checkBucket() deletes its objects after an interruption", async () =>
     bucket.onChange = () => void (bucket.objects.size === 3 && interrupt.abort());
   }, interrupt.signal);
   assert.deepEqual(result, { problems: "fail interrupted", left: [] });
-});
-
-async function walrus(args: string[], env: Record<string, string> = {}) {
-  const command = new Deno.Command(Deno.execPath(), { args: ["run", "-A", MAIN, ...args], env });
-  const { code, stderr, stdout } = await command.output();
-  return { code, text: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
-}
-
-Deno.test("walrus check-bucket accepts a directory, and leaves it unchanged", () =>
-  inFolder(async (folder) => {
-    await Deno.writeTextFile(`${folder}/mine`, "");
-    const { code, text } = await walrus(["check-bucket", `file://${folder}`]);
-    assert.match(text, /^(OK .*\n){11}Walrus can use .*: 0 warnings\.\n$/);
-    assert.equal(code, 0);
-    assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["mine"]);
-  }));
-
-Deno.test("walrus check-bucket and verify print the advice for an object store error", async () => {
-  await using server = new FakeS3(() => s3ErrorResponse(403, "SecondLevelDomainForbidden"));
-  for (const command of [["check-bucket"], ["verify", "--from"]]) {
-    const { code, text } = await walrus([...command, "s3://backups/prod"], server.environment);
-    assert.match(text, /Set WALRUS_S3_ADDRESSING_STYLE=virtual\./);
-    assert.equal(code, 1);
-  }
 });

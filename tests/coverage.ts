@@ -12,8 +12,11 @@
 
 import { globSync, rmSync } from "node:fs";
 import { relative } from "node:path";
+import { describeResults, totalOf, withStatus } from "./runner/results.ts";
 import { ROOT } from "./runner/step.ts";
-import { unitStep } from "./runner/suites.ts";
+import { isWithin, unitFiles } from "./runner/suites.ts";
+import { TestRun } from "./runner/test_run.ts";
+import { runOnAllCpus, unitSteps } from "./runner/unit_tests.ts";
 
 const PARTS = ["world", "ffi", "storage", "raft", "client", "server", "console", "cli"];
 const OUTPUT = ".cache/coverage";
@@ -26,6 +29,19 @@ interface Lines {
 
 async function deno(...args: string[]): Promise<boolean> {
   return (await new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).spawn().status).success;
+}
+
+/** Runs the test files with coverage enabled, and returns whether no test failed. */
+async function collect(files: readonly string[]): Promise<boolean> {
+  const logs = ".cache/tests/coverage";
+  const run = new TestRun({ logs, startMinutesMax: Infinity, showsOutput: false });
+  const flags = [`--coverage=${OUTPUT}`, "--coverage-raw-data-only"];
+  await runOnAllCpus(
+    unitSteps(files),
+    (step) => run.step({ ...step, args: step.args.toSpliced(1, 0, ...flags) }),
+  );
+  console.log([...describeResults(run.results), "", totalOf(run.results)].join("\n"));
+  return withStatus(run.results, "failed").length === 0;
 }
 
 /** Returns the line counts by path, relative to the repository root. */
@@ -57,9 +73,13 @@ async function main(args: readonly string[]): Promise<number> {
     return 2;
   }
   const folders = args.length > 0 ? args.map((arg) => relative(ROOT, arg)) : PARTS;
+  const files = unitFiles().filter((file) => args.length === 0 || isWithin(file, folders));
+  if (files.length === 0) {
+    console.error(`no unit tests in ${folders.join(", ")}; name a directory such as raft`);
+    return 2;
+  }
   rmSync(`${ROOT}${OUTPUT}`, { recursive: true, force: true });
-  const collect = [`--coverage=${OUTPUT}`, "--coverage-raw-data-only", "--reporter=dot"];
-  const hasPassed = await deno(...unitStep().args, ...collect, ...args);
+  const hasPassed = await collect(files);
   const root = new URL("..", import.meta.url).href.replaceAll(/[.+*?()|[\]{}^$]/g, "\\$&");
   const include = `--include=^${root}(${folders.join("|")})/`;
   const report = ["coverage", "--quiet", include, OUTPUT];

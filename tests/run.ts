@@ -36,12 +36,13 @@ import {
   runQueues,
   SHORT_FILES,
   TYPES,
-  unitStep,
+  unitFiles,
 } from "./runner/suites.ts";
 import { TestRun } from "./runner/test_run.ts";
+import { EXAMPLES, runOnAllCpus, unitSteps } from "./runner/unit_tests.ts";
 
 const SUITES: Readonly<Record<string, (run: TestRun) => Promise<TestResult[]>>> = {
-  unit: (run) => run.step(unitStep()),
+  unit: (run) => runUnitTestsBeside(run, []),
   ok: (run) => runUnitTestsBeside(run, CHECKS),
   short: async (run) => {
     await runUnitTestsBeside(run, [TYPES]);
@@ -60,7 +61,7 @@ const SUITES: Readonly<Record<string, (run: TestRun) => Promise<TestResult[]>>> 
 };
 
 async function runUnitTestsBeside(run: TestRun, checks: readonly Step[]): Promise<TestResult[]> {
-  await Promise.all([...checks, unitStep()].map((step) => run.step(step)));
+  await runOnAllCpus([...checks, ...unitSteps(unitFiles()), EXAMPLES], (step) => run.step(step));
   return run.results;
 }
 

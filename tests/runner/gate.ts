@@ -20,14 +20,16 @@ import {
   fileStep,
   isReal,
   isSimulated,
+  isWithin,
   largeFiles,
   queuesOf,
   runQueues,
   SHORT_FILES,
   TYPES,
-  unitStep,
+  unitFiles,
 } from "./suites.ts";
 import type { TestRun } from "./test_run.ts";
+import { EXAMPLES, runOnAllCpus, unitSteps } from "./unit_tests.ts";
 
 /** Skip reasons that are accepted, because they are limitations of the host. */
 const ACCEPTED_SKIPS: readonly RegExp[] = [
@@ -158,8 +160,11 @@ class Gate {
   }
 
   async #runUnitTests(): Promise<void> {
-    const results = await this.#run.step(unitStep(PURE_UNIT_TESTS));
-    const names = new Set(results.map(({ name }) => name));
+    const files = unitFiles().filter((file) => !isWithin(file, PURE_UNIT_TESTS));
+    const names = new Set<string>();
+    await runOnAllCpus([...unitSteps(files), EXAMPLES], async (step) => {
+      for (const { name } of await this.#run.step(step)) names.add(name);
+    });
     // A skipped unit test that was not rerun still needs an accepted reason.
     for (const skip of this.settledSkips) {
       const isUnitTest = !isReal(skip.file) && !isSimulated(skip.file) && !isOfKafka(skip);

@@ -12,6 +12,8 @@ const PROBLEM = /<(?:failure|error)(?: message="([^"]*)")?[^>]*?(?:\/>|>([^<]*)<
 const TOTAL = /<testsuites [^>]*?tests="(\d+)"/;
 /** `skippable()` appends the skip reason to the test's name. */
 const SKIP_REASON = / \(skipped: (.*)\)$/s;
+/** `file_group.ts` prefixes the test's name with its file. */
+const FILE_AND_NAME = /^(.+?_test\.tsx?): (.*)$/s;
 const ENTITIES: Readonly<Record<string, string>> = {
   amp: "&",
   apos: "'",
@@ -26,9 +28,13 @@ const ENTITIES: Readonly<Record<string, string>> = {
  * @throws {Error} if the report is incomplete, or has a malformed test case.
  */
 export function parseJunit(xml: string): TestResult[] {
-  const results = [...xml.matchAll(TEST_CASE)].map(([, name, file, body = ""]) =>
-    resultOf(body, { name: decode(name!), file: decode(file!) })
-  );
+  const results = [...xml.matchAll(TEST_CASE)].map(([, name, file, body = ""]) => {
+    const grouped = FILE_AND_NAME.exec(name!);
+    return resultOf(body, {
+      name: decode(grouped?.[2] ?? name!),
+      file: decode(grouped?.[1] ?? file!),
+    });
+  });
   const total = TOTAL.exec(xml)?.[1];
   if (results.length !== Number(total)) {
     throw new Error(`the report declares ${total ?? "no"} tests, but contains ${results.length}`);

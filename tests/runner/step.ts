@@ -63,12 +63,31 @@ export async function runStep(step: Step, { log, signal }: StepOptions): Promise
   } catch (error) {
     problems.push(`Failed to read the step's report: ${(error as Error).message}.`);
   }
-  // After an uncaught error, Deno reports the file's tests as cancelled. The error appears only in the output.
-  const isExplained = withStatus(results, "failed").some(({ detail }) => detail !== "Cancelled");
+  const cancelled = withStatus(results, "failed").filter(({ detail }) => detail === "Cancelled");
+  const isExplained = cancelled.length === 0 && withStatus(results, "failed").length > 0;
   if (problems.length === 0 || isExplained) return results;
   const detail = [problems.join(" "), ...causeIn(await Deno.readTextFile(log))].join("\n");
+  if (cancelled.length > 0) {
+    const completed = results.filter((result) => !cancelled.includes(result));
+    return [...resultsOfCancelled(cancelled, detail), ...completed];
+  }
   const failure: TestResult = { file: step.name, name: step.name, status: "failed", detail };
   return step.report === "exit code" ? [failure] : [failure, ...results];
+}
+
+/**
+ * After an uncaught error, Deno cancels the running test and all later ones, and prints the error only in its output.
+ * Returns a failure with that `cause` for the running test, and one result for each file whose tests did not start.
+ */
+function resultsOfCancelled(
+  [running, ...later]: readonly TestResult[],
+  cause: string,
+): TestResult[] {
+  const notRun = [...Map.groupBy(later, ({ file }) => file)].map(([file, tests]): TestResult => {
+    const detail = `${tests.length} of its tests did not start after an uncaught error`;
+    return { file, name: file, status: "not run", detail };
+  });
+  return [{ ...running!, detail: cause }, ...notRun];
 }
 
 function argsOf({ args, report }: Step, file: string): readonly string[] {

@@ -1,8 +1,8 @@
 /**
  * Defines which test files belong to which task, and in which order they run.
  *
- * Unit tests use all CPUs. Multi-process tests are mostly idle, and run sequentially. Simulations use virtual time, so
- * they run concurrently with those tests, at a lower priority.
+ * Unit tests use all CPUs (`unit_tests.ts`). Multi-process tests are mostly idle, and run sequentially. Simulations use
+ * virtual time, so they run concurrently with those tests, at a lower priority.
  *
  * @module
  */
@@ -18,6 +18,8 @@ const REAL_FOLDERS = [
   "tests/docs",
   "packaging",
 ];
+/** Matches the paths of hidden, generated and installed files. */
+const NOT_SOURCE = /^(dist|data)$|(^|\/)(\.|node_modules$)/;
 const PLANTED_BUGS_FILE = "tests/sim/planted_bugs_test.ts";
 /** Long simulations that live next to the code. They belong to `test:sim`, so that the unit tests stay fast. */
 const LONG_SIMULATIONS = [
@@ -87,17 +89,9 @@ export const CHECKS: readonly Step[] = [
   { name: "lint", args: ["lint"], report: "exit code" },
 ];
 
-/** Returns the step that runs the unit tests, except for the files and directories in `ignored`. */
-export function unitStep(ignored: readonly string[] = []): Step {
-  const simulations = largeFiles().filter(isSimulated);
-  const ignore = `--ignore=${[...REAL_FOLDERS, ...simulations, "dist", ...ignored].join(",")}`;
-  const args = ["test", "-A", "--no-check", "--parallel", "--doc", ignore];
-  return { name: "unit tests", args, report: "junit" };
-}
-
 /** Whether a file has multi-process tests. */
 export function isReal(path: string): boolean {
-  return REAL_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
+  return isWithin(path, REAL_FOLDERS);
 }
 
 /** Whether a file has simulations. The tests of the simulated world itself are unit tests. */
@@ -107,12 +101,27 @@ export function isSimulated(path: string): boolean {
 
 /** Returns all test files that are not unit tests, sorted. */
 export function largeFiles(): string[] {
-  const filesIn = (folder: string): string[] =>
-    [...Deno.readDirSync(`${ROOT}${folder}`)].flatMap(({ isDirectory, name }) =>
-      isDirectory ? filesIn(`${folder}/${name}`) : [`${folder}/${name}`]
-    );
-  return [...REAL_FOLDERS, "tests/sim"].flatMap(filesIn).concat(LONG_SIMULATIONS)
-    .filter((path) => path.endsWith("_test.ts") && (isReal(path) || isSimulated(path))).sort();
+  return testFilesIn("").filter((path) => isReal(path) || isSimulated(path)).sort();
+}
+
+/** Returns all files with unit tests, sorted. */
+export function unitFiles(): string[] {
+  return testFilesIn("").filter((path) => !isReal(path) && !isSimulated(path)).sort();
+}
+
+/** Whether `path` is one of these files, or is in one of these directories. */
+export function isWithin(path: string, places: readonly string[]): boolean {
+  return places.some((place) => path === place || path.startsWith(`${place}/`));
+}
+
+/** `folder` is empty, or ends with a slash. */
+function testFilesIn(folder: string): string[] {
+  return [...Deno.readDirSync(`${ROOT}${folder}`)].flatMap(({ isDirectory, name }) => {
+    const path = `${folder}${name}`;
+    if (NOT_SOURCE.test(path)) return [];
+    if (isDirectory) return testFilesIn(`${path}/`);
+    return /_test\.tsx?$/.test(name) ? [path] : [];
+  });
 }
 
 /** Steps that are waiting for a worker. */

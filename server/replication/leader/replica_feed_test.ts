@@ -194,8 +194,11 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and resumes when it
 
 Deno.test("ReplicaFeed leaks no memory for a node that never reconnects", async () => {
   let handlers = 0;
-  // Unchecked cast: a thenable that counts its handlers, which a promise can't.
-  const node = { then: () => void handlers++ } as unknown as Promise<void>;
+  const node = new Promise<void>(() => {});
+  node.then = () => {
+    handlers++;
+    return new Promise(() => {});
+  };
   const window = new StreamWindow();
   for (let segment = 0; segment < 100; segment++) {
     const { append, clock, feed } = newFeed({ connected: () => node, window });
