@@ -46,6 +46,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/cluster/membership/join.ts isClusterAt": AT_START,
   "server/metadata/metadata.ts #propose": CALLER_WAITS,
   "server/partitions/cache/range_cache.ts #armExpiry": CANNOT_FAIL,
+  "server/partitions/read/segment_reads.ts awaitLocalReplica": CALLER_WAITS,
   "server/features/queues/forwarded_takes.ts #sendCancellations": CONNECTION,
   "server/features/queues/queues.ts take": CALLER_WAITS,
   "server/quotas/storage_account.ts #wakeOne": CANNOT_FAIL,
