@@ -23,8 +23,8 @@ const LONG_GROUPS = [
 ];
 /** Matches the source of a file that needs its own isolate: it measures memory, has hooks, or catches uncaught errors. */
 const NEEDS_OWN_ISOLATE = /\bmemoryUsage\(|\bDeno\.test\.\w|"unhandledrejection"/;
-/** The additional worker uses the CPU while another waits for a disk, a timer or a child process. */
-const WORKERS = navigator.hardwareConcurrency + 1;
+/** Unit tests spend about half of their time waiting for disks and timers. The additional workers use that time. */
+const WORKERS = navigator.hardwareConcurrency + 2;
 
 /** Runs the examples in comments and documents. */
 export const EXAMPLES: Step = {
