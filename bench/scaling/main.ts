@@ -1,6 +1,6 @@
 /**
  * `deno task benchmarks scaling [--seconds N] [--only NAME] [--dir D] [--out D]`: measures how cost scales with
- * connections, topics, message size, segments and nodes. Writes `scaling.json` and one SVG chart per dimension. All
+ * connections, message size, segments and nodes. Writes `scaling.json` and one SVG chart per dimension. All
  * nodes and the load generator run on one host, so throughput drops when they compete for its cores.
  *
  * @module
@@ -29,7 +29,6 @@ interface Load {
   connections: number;
   depth: number;
   size: number;
-  topics: number;
 }
 
 /** The fields of the JSON output of `walrus bench` that this benchmark uses. */
@@ -57,7 +56,7 @@ interface Sweep extends ChartTexts {
   series: Record<string, (measurement: Measurement) => number>;
 }
 
-const BASE: Load = { connections: 64, depth: 16, size: 726, topics: 1 };
+const BASE: Load = { connections: 64, depth: 16, size: 726 };
 /** Total number of requests in flight when there are many connections. */
 const IN_FLIGHT_TOTAL = 4096;
 /** A load that doesn't saturate the node. */
@@ -181,7 +180,7 @@ async function measureDeaf(x: number): Promise<Measurement> {
 async function bench(addresses: string, load: Load): Promise<BenchResponse> {
   const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
   const args = ["run", "-q", "-A", main, "bench", "--json", "--addr", addresses];
-  args.push("--seconds", values.seconds, "--warm-up", "1", "--topics", `${load.topics}`);
+  args.push("--seconds", values.seconds, "--warm-up", "1");
   args.push("--connections", `${load.connections}`, "--depth", `${load.depth}`);
   args.push("--size", `${load.size}`);
   const command = new Deno.Command(Deno.execPath(), { args, env: { NO_COLOR: "1" } });
