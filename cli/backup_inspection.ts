@@ -21,18 +21,12 @@ import {
 } from "../server/features/backup/restore/mod.ts";
 import { EXIT } from "./common/mod.ts";
 import { BufferedOutput } from "./dump.ts";
-import { alignedTable, counted, grouped } from "./shell/cluster_view.ts";
+import { alignedTable } from "./shell/cluster_view.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.ts";
-import {
-  bytesText,
-  lossesOf,
-  restorePointLine,
-  suggestionOf,
-  warningsOf,
-  withPlan,
-} from "./opened_backup.ts";
+import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
+import { bytesText, counted, grouped } from "../world/units.ts";
 
 /** Prints what a restore would recover, and returns the exit code. Reads only object listings and indexes. */
 export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promise<number> {

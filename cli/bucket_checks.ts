@@ -21,6 +21,7 @@ import {
   sleep,
   type StoreFinding,
 } from "../world/mod.ts";
+import { forEachConcurrently } from "../server/common/concurrency.ts";
 
 /** Large enough to need more than one part in a multipart upload. */
 const LARGE_BYTES = 17 * 1024 * 1024;
@@ -46,7 +47,7 @@ const INCOMPATIBLE_ADVICE =
 export interface BucketCheckOptions {
   clock: Clock;
   /** Prefix for the test objects. It must not exist yet. */
-  folder: string;
+  prefix: string;
   /** Aborts the remaining checks. The test objects are still deleted. */
   signal?: AbortSignal;
 }
@@ -111,8 +112,8 @@ class BucketChecks {
 
   async cleanUp(): Promise<StoreFinding | null> {
     if (this.#written.size === 0) return null;
-    const store = this.#store, { folder } = this.#options;
-    const advice = `Delete ${store.url}/${folder}/ manually`;
+    const store = this.#store, { prefix } = this.#options;
+    const advice = `Delete ${store.url}/${prefix}/ manually`;
     try {
       const names = [...this.#written];
       while (names.length > 0) await store.deleteMany(names.splice(0, DELETE_OBJECTS_MAX));
@@ -121,8 +122,8 @@ class BucketChecks {
       return { status: "warn", text, advice };
     }
     // A node doesn't need permission to delete versions, so a failure is harmless. `review()` reports versioning.
-    const keepsVersions = await store.deleteVersions?.(folder).then(() => false, () => true);
-    const note = keepsVersions ? ` (with versioning, old versions remain in ${folder}/)` : "";
+    const keepsVersions = await store.deleteVersions?.(prefix).then(() => false, () => true);
+    const note = keepsVersions ? ` (with versioning, old versions remain in ${prefix}/)` : "";
     return { status: "ok", text: `delete the test objects${note}` };
   }
 
@@ -237,27 +238,28 @@ class BucketChecks {
       return { text: "skipped, because the 1,001 test objects could not be deleted" };
     }
     const store = this.#store, prefix = this.#nameOf("pages/");
-    const folders = Array.from({ length: PAGE_OBJECTS_MAX + 1 }, (_, n) => `${10_000 + n}`);
-    await inParallel(folders, (folder) => this.#put(`pages/${folder}/a`, patternOf(1)));
-    const expected = folders.map((folder) => `${prefix}${folder}/a 1`).join();
+    const names = Array.from({ length: PAGE_OBJECTS_MAX + 1 }, (_, n) => `${10_000 + n}`);
+    const write = (name: string) => this.#put(`pages/${name}/a`, patternOf(1));
+    await forEachConcurrently(names, write, { concurrency: REQUESTS_IN_FLIGHT });
+    const expected = names.map((name) => `${prefix}${name}/a 1`).join();
     for (let attempt = 0;; attempt++) {
       const objects = await Array.fromAsync(listObjects(store, prefix));
       const listed = objects.map(({ lengthBytes, name }) => `${name} ${lengthBytes}`).join();
       const found = await store.prefixes(prefix);
-      if (listed === expected && found.join() === folders.join()) {
+      if (listed === expected && found.join() === names.join()) {
         return attempt === 0 ? undefined : { text: "new objects appear in listings with a delay" };
       }
       expect(
         attempt < LIST_RETRIES_MAX,
         `the listings don't match the written objects: found ${objects.length} objects and ` +
-          `${found.length} prefixes, expected ${folders.length} of each`,
+          `${found.length} prefixes, expected ${names.length} of each`,
       );
       await sleep(this.#options.clock, LIST_BACKOFF.ceilingMs(attempt + 1));
     }
   }
 
   #nameOf(name: string): string {
-    return `${this.#options.folder}/${name}`;
+    return `${this.#options.prefix}/${name}`;
   }
 
   /** Returns the object's full name. */
@@ -316,14 +318,6 @@ async function failsWith(kind: ObjectStoreErrorKind, call: Promise<unknown>): Pr
     if (isObjectStoreError(error, kind)) return true;
     throw error;
   });
-}
-
-/** Runs the calls concurrently. After an error it waits for the calls in flight, so none writes after the cleanup. */
-async function inParallel<T>(items: T[], call: (item: T) => Promise<unknown>): Promise<void> {
-  for (let at = 0; at < items.length; at += REQUESTS_IN_FLIGHT) {
-    const results = await Promise.allSettled(items.slice(at, at + REQUESTS_IN_FLIGHT).map(call));
-    for (const result of results) if (result.status === "rejected") throw result.reason;
-  }
 }
 
 /** Returns bytes that depend on their position and the length, to expose a shifted range or a stale object. */

@@ -14,7 +14,7 @@ async function problemsOf(
   const changed = new Proxy(store, {
     get: (_, key) => Reflect.get(changes, key) ?? Reflect.get(store, key)?.bind?.(store),
   });
-  const checks = checkBucket(changed, { clock, folder: "test", signal });
+  const checks = checkBucket(changed, { clock, prefix: "test", signal });
   const problems = (await clock.settle(Array.fromAsync(checks)))
     .filter(({ status }) => status !== "ok").map(({ status, text }) => `${status} ${text}`);
   return { problems: problems.join("\n"), left: bucket.names() };

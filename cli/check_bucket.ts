@@ -12,36 +12,29 @@ import { checkBucket } from "./bucket_checks.ts";
 import { openBucket } from "./bucket_thread.ts";
 import { EXIT } from "./common/mod.ts";
 import type { RestoreParts } from "./restore_command.ts";
-import { counted } from "./shell/cluster_view.ts";
-
-const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
+import { counted } from "../world/units.ts";
+import { interruptibleBySignals } from "./shell/signals.ts";
 
 /** Runs the checks and prints each finding immediately. Returns the exit code: 1 if a check failed. */
 export async function runCheckBucket(
   { json, url }: { url: string; json: boolean },
   { output, worker }: RestoreParts,
 ): Promise<number> {
-  const store = openBucket(url, worker), interrupt = new AbortController();
-  const folder = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;
-  const onSignal = () => {
-    if (interrupt.signal.aborted) Deno.exit(EXIT.failure);
-    output.error(`Deleting ${url}/${folder}/. Send a second signal to exit immediately.\n`);
-    interrupt.abort();
-  };
+  const store = openBucket(url, worker);
+  const prefix = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;
   const leftover = newStagingDirectory(url);
   const findings: StoreFinding[] = [];
-  for (const signal of SIGNALS) Deno.addSignalListener(signal, onSignal);
-  try {
-    const options = { clock: new RealClock(), folder, signal: interrupt.signal };
-    for await (const finding of checkBucket(store, options)) {
+  await interruptibleBySignals(async (signal) => {
+    signal.onabort = () =>
+      output.error(`Deleting ${url}/${prefix}/. Send a second signal to exit immediately.\n`);
+    for await (const finding of checkBucket(store, { clock: new RealClock(), prefix, signal })) {
       findings.push(finding);
       if (!json) output.out(lineOf(finding));
     }
-  } finally {
-    for (const signal of SIGNALS) Deno.removeSignalListener(signal, onSignal);
+  }).finally(async () => {
     store.close();
     if (leftover !== null) await Deno.remove(leftover).catch(() => {});
-  }
+  });
   const countOf = (expected: string) => findings.filter(({ status }) => status === expected).length;
   const usable = countOf("fail") === 0;
   const summary = usable

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Command, Option } from "commander";
+import type { Command } from "commander";
 import { withSubcommands } from "./common/mod.ts";
 
 /** The supported shells. */
@@ -34,7 +34,9 @@ function fileFlagsOf(program: Command): string[] {
 }
 
 function commandWordsOf(command: Command, path: string): CommandWords[] {
-  const flags = command.options.filter((option) => !option.hidden).flatMap(flagsOf);
+  const flags = command.options.filter((option) => !option.hidden).flatMap(({ long }) =>
+    long ?? []
+  );
   const choices = command.registeredArguments.flatMap((argument) => argument.argChoices ?? []);
   const names = command.commands.map((child) => child.name());
   const own = { path, words: [...names, ...choices, ...flags, "--help"] };
@@ -42,10 +44,6 @@ function commandWordsOf(command: Command, path: string): CommandWords[] {
     commandWordsOf(child, path === "" ? child.name() : `${path} ${child.name()}`)
   );
   return [own, ...below];
-}
-
-function flagsOf(option: Option): string[] {
-  return option.long ? [option.long] : [];
 }
 
 /** Returns the branches of a shell `case` statement that maps each command to its completions. */

@@ -9,12 +9,7 @@ import { IDENTITY_FILES } from "../server/mod.ts";
 import { LOCK_FILE } from "../storage/disk/directory_lock.ts";
 import { hasIndex, makeDirectory } from "../storage/disk/mod.ts";
 import { isStoreFile } from "../storage/mod.ts";
-import type { Logger } from "../world/mod.ts";
 import { FailureError } from "./common/mod.ts";
-
-/** Permission masks for the file owner, and for the group and others. */
-const MODE_OF_OWNER = 0o700;
-const MODE_OF_OTHERS = 0o077;
 
 /** The configured and the active mount tables. Each line starts with a device and its mount point. */
 const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mounts" };
@@ -50,47 +45,6 @@ export async function prepareDataDirectory(
   }
   // Ignore a failure here. Opening the log store will also fail, and reports the reason.
   if (logNames.some((name) => !name.startsWith(".."))) await makeDirectory(dataDir).catch(() => {});
-}
-
-/**
- * Restricts a node's existing files to their owner, like new files. They contain all messages and the users'
- * credentials. Older versions created world-readable files if the directory was world-readable.
- */
-export async function restrictPermissions(dataDir: string, logger: Logger): Promise<void> {
-  let files = 0;
-  try {
-    for await (const { name } of Deno.readDir(dataDir)) {
-      if (!isNodeFile(name)) continue;
-      const path = join(dataDir, name);
-      const mode = modeOf(path);
-      if (mode === null || (mode & MODE_OF_OTHERS) === 0) continue;
-      await Deno.chmod(path, mode & MODE_OF_OWNER);
-      files++;
-    }
-  } catch (error) {
-    const reason = (error as Error).message;
-    logger.log(
-      "warn",
-      "failed to restrict file permissions; other local users may be able to read the data",
-      {
-        dataDir,
-        reason,
-      },
-    );
-  }
-  if (files > 0) {
-    const text = "data files were readable by other local users; restricted them to their owner";
-    logger.log("warn", text, { dataDir, files });
-  }
-}
-
-/** Returns `null` for a dangling link, or if the platform has no modes. Synchronous: there may be 20,000 files. */
-function modeOf(path: string): number | null {
-  try {
-    return Deno.statSync(path).mode;
-  } catch {
-    return null;
-  }
 }
 
 /** Returns whether the name is that of a file that a node creates. */

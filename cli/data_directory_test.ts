@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { openDisk } from "../storage/disk/mod.ts";
 import { openLogStore } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
-import { prepareDataDirectory, restrictPermissions } from "./data_directory.ts";
-import { silentLogger } from "../world/mod.ts";
+import { prepareDataDirectory } from "./data_directory.ts";
 import { inFolder } from "../tests/helpers/world/mod.ts";
 
 const inDataDirectory = (test: (dataDir: string) => Promise<void>) =>
@@ -46,7 +45,7 @@ Deno.test("prepareDataDirectory() creates the directory if it will contain the l
     await assert.rejects(Deno.stat(`${dataDir}2`), "only a log file needs it now");
   }));
 
-Deno.test("restrictPermissions() restricts existing and new files to their owner, and logs it once", () =>
+Deno.test("a node's files are readable only by their owner, even in a world-readable directory", () =>
   inDataDirectory(async (dataDir) => {
     await Deno.mkdir(dataDir, { mode: 0o755 });
     const disk = await openDisk({ directory: dataDir });
@@ -58,17 +57,6 @@ Deno.test("restrictPermissions() restricts existing and new files to their owner
       return names.filter((name) => (Deno.statSync(`${dataDir}/${name}`).mode! & 0o077) !== 0);
     };
     assert.deepEqual(await open(), []);
-    for (const name of ["LOCK", "data-00000001", "node.json"]) {
-      await Deno.chmod(`${dataDir}/${name}`, 0o644);
-    }
-    await Deno.writeTextFile(`${dataDir}/walrus.log`, "for everybody", { mode: 0o644 });
-    const lines: unknown[] = [];
-    const logger = { ...silentLogger, log: (...line: unknown[]) => void lines.push(line) };
-    for (let start = 0; start < 2; start++) {
-      await restrictPermissions(dataDir, logger);
-      assert.deepEqual(await open(), ["walrus.log"]);
-      assert.equal(lines.length, 1);
-    }
   }));
 
 Deno.test("prepareDataDirectory() rejects an empty directory whose disk isn't mounted", () =>

@@ -5,7 +5,7 @@
  */
 
 import type { Output } from "./common/mod.ts";
-import { bytesText, durationText } from "./opened_backup.ts";
+import { bytesText, durationText } from "../world/units.ts";
 
 const BAR_CHARS = 24;
 const TERMINAL_EVERY_MS = 200;

@@ -23,14 +23,12 @@ import {
   COLD_LIST_NAME,
   type EntryVisitor,
   type VerifyReport,
-  verifyStore,
   type VisitedEntry,
 } from "../storage/mod.ts";
-import { openDisk } from "../storage/disk/mod.ts";
-import { RealClock } from "../world/real/mod.ts";
-import { EXIT, FailureError, type Output, type Paint, type SegmentRange } from "./common/mod.ts";
-import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
-import { requireDataDirectory } from "./verify.ts";
+import { EXIT, type Output, type SegmentRange } from "./common/mod.ts";
+import { type FormatFlags, type MessageOutput, messagePrinter } from "./shell/message_format.ts";
+import { scanDataDirectory } from "./verify.ts";
+import { consecutiveRanges } from "./shell/show.ts";
 
 /** Size of the output buffer. One system call per message would cost more than reading the message. */
 const WRITE_BYTES = 64 * 1024;
@@ -49,9 +47,6 @@ export interface DumpFlags extends FormatFlags {
  * @throws {FailureError | DiskError | ForeignDirectoryError}
  */
 export async function runDump(topic: string, flags: DumpFlags, output: Output): Promise<number> {
-  const { dataDir } = flags;
-  await requireDataDirectory(dataDir);
-  const disk = await openDisk({ directory: dataDir, isReadOnly: true });
   const buffered = new BufferedOutput(output);
   const print = messagePrinter(buffered, flags);
   const counts = { count: 0, unreadable: 0, aborted: 0, undecided: 0 };
@@ -68,28 +63,22 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
       print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
     }
   };
-  const read = (take: EntryVisitor["take"]) =>
-    verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c }, {
-      choose: (names) => logsOf(topic, names, flags.segments),
-      take,
-    });
-  let report: VerifyReport | null;
-  try {
+  const choose = (names: readonly string[]) => logsOf(topic, names, flags.segments);
+  const report = await scanDataDirectory(flags.dataDir, async (scan) => {
+    const read = (take: EntryVisitor["take"]) => scan({ choose, take });
     // The first pass prints records until it finds a transactional batch. From there on it only collects transaction
     // markers, and a second pass prints the remaining records.
     let printed = 0, hasTransactions = false;
-    report = await read((log, offset, entry) => {
+    const report = await read((log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
       if (hasTransactions) return outcomes.visit(log, entry);
       printed++;
       printAll(log, offset, entry);
     });
     if (hasTransactions) await read((...taken) => --printed < 0 && printAll(...taken));
-    buffered.flush();
-  } finally {
-    await disk.close();
-  }
-  if (report === null) throw new FailureError(`${dataDir} contains no Walrus data.`);
+    return report;
+  });
+  buffered.flush();
   output.error(`${describe(topic, counts, report)}\n`);
   const isComplete = counts.unreadable === 0 && report.missing.length === 0 &&
     report.bad.every(({ kind }) => kind === "torn");
@@ -157,12 +146,11 @@ function logsOf(
     .map(replicaLogNameOf);
 }
 
+type Counts = Record<"aborted" | "count" | "undecided" | "unreadable", number>;
+
 function describe(
   topic: string,
-  { aborted, count, undecided, unreadable }: Record<
-    "aborted" | "count" | "undecided" | "unreadable",
-    number
-  >,
+  { aborted, count, undecided, unreadable }: Counts,
   { logs, bad, missing }: VerifyReport,
 ): string {
   const hasLostLogs = bad.some(({ log }) => log === COLD_LIST_NAME);
@@ -195,20 +183,14 @@ function describe(
 
 /** Formats sorted numbers as ranges: `1–3, 5`. */
 function rangesOf(numbers: readonly number[]): string {
-  const ranges: [first: number, last: number][] = [];
-  for (const number of numbers) {
-    const last = ranges.at(-1);
-    if (last !== undefined && last[1] === number - 1) last[1] = number;
-    else ranges.push([number, number]);
-  }
-  return ranges.map(([first, last]) => first === last ? `${first}` : `${first}–${last}`).join(", ");
+  return consecutiveRanges(numbers).map(({ first, last }) =>
+    first === last ? `${first}` : `${first}–${last}`
+  ).join(", ");
 }
 
-/** An {@link Output} that buffers many messages into one write. */
-export class BufferedOutput implements Output {
+/** An output that buffers many messages into one write. */
+export class BufferedOutput implements MessageOutput {
   readonly isTerminal: boolean;
-  readonly paint: Paint;
-  readonly paintError: Paint;
   readonly #output: Output;
   readonly #bytes = new Uint8Array(WRITE_BYTES);
   #filled = 0;
@@ -216,8 +198,6 @@ export class BufferedOutput implements Output {
   constructor(output: Output) {
     this.#output = output;
     this.isTerminal = output.isTerminal;
-    this.paint = output.paint;
-    this.paintError = output.paintError;
   }
 
   out(text: string): void {
@@ -229,10 +209,6 @@ export class BufferedOutput implements Output {
     if (bytes.length > WRITE_BYTES) return this.#output.outBytes(bytes);
     this.#bytes.set(bytes, this.#filled);
     this.#filled += bytes.length;
-  }
-
-  error(text: string): void {
-    this.#output.error(text);
   }
 
   flush(): void {

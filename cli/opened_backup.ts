@@ -20,8 +20,8 @@ import { LogLimiter, ObjectStoreError, printableText } from "../world/mod.ts";
 import { RealClock, sha256InBackground } from "../world/real/mod.ts";
 import { openBucket } from "./bucket_thread.ts";
 import { FailureError } from "./common/mod.ts";
-import { counted, grouped } from "./shell/cluster_view.ts";
 import type { BackupFlags, RestoreParts } from "./restore_command.ts";
+import { bytesText, counted, durationText, grouped } from "../world/units.ts";
 
 /** Maximum number of lines per warning type. */
 const WARNINGS_MAX = 10;
@@ -146,23 +146,4 @@ function formatLimited<T>(items: readonly T[], textOf: (item: T) => string): str
   const more = items.length - WARNINGS_MAX;
   const texts = items.slice(0, WARNINGS_MAX).map(textOf);
   return more > 0 ? [...texts, `and ${grouped(more)} more`] : texts;
-}
-
-/** Formats a size, for example `1.2 GB`. */
-export function bytesText(bytes: number): string {
-  const unit = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  const number = bytes / 1000 ** unit;
-  return `${number.toFixed(unit > 0 && number < 10 ? 1 : 0)} ${
-    ["B", "kB", "MB", "GB", "TB"][unit]
-  }`;
-}
-
-/** Formats a duration, for example `40 s`, `12 min`, `5 h` or `3 days`. */
-export function durationText(ms: number): string {
-  const seconds = Math.max(0, ms / 1000);
-  if (seconds < 120) return `${Math.round(seconds)} s`;
-  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
-  return seconds < 172_800
-    ? `${Math.round(seconds / 3600)} h`
-    : `${Math.round(seconds / 86_400)} days`;
 }

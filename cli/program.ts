@@ -6,7 +6,7 @@
  * @module
  */
 
-import { Argument, Command } from "commander";
+import { Argument, Command, CommanderError } from "commander";
 import type { ConsoleFiles } from "../server/mod.ts";
 import type { DumpFlags } from "./dump.ts";
 import {
@@ -48,14 +48,14 @@ export interface ProgramOptions {
 /** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
 export async function runProgram(
   args: readonly string[],
-  { output = processOutput(), build = null, ...options }: ProgramOptions = {},
+  { output = processOutput(), ...options }: ProgramOptions = {},
 ): Promise<number> {
   let exitCode: number = EXIT.ok;
   const onExitCode = (code: number) => exitCode = code;
   const word = args[0] === "help" ? args[1] : args[0];
   const isNeeded = (name: string) => name === word || word === "completions";
   try {
-    const program = await makeProgram({ ...options, build, onExitCode, output }, isNeeded);
+    const program = await makeProgram({ ...options, onExitCode, output }, isNeeded);
     if (args.length === 0) {
       program.outputHelp({ error: true });
       return EXIT.usage;
@@ -73,12 +73,8 @@ async function buildConsole(): Promise<ConsoleFiles> {
 }
 
 /** Dependencies of the commands. */
-export interface ProgramParts {
+export interface ProgramParts extends ProgramOptions {
   output: Output;
-  build: BuildInfo | null;
-  /** Default: the files are built from source. */
-  loadConsole?: () => Promise<ConsoleFiles>;
-  worker?: WorkerSource;
   /** Called with the exit code of a command that can exit with a non-zero code. */
   onExitCode: (code: number) => void;
 }
@@ -115,7 +111,7 @@ const LARGE_COMMANDS: readonly LargeCommand[] = [
 ];
 
 async function loadServeCommand(
-  { build, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramParts,
+  { build = null, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramParts,
 ): Promise<Command> {
   const { makeServeCommand, planServe } = await import("./serve_options.ts");
   return makeServeCommand().action(async (flags: ServeFlags) => {
@@ -134,7 +130,7 @@ export async function makeProgram(
   parts: ProgramParts,
   isNeeded: (name: string) => boolean = () => true,
 ): Promise<Command> {
-  const { build, output } = parts;
+  const { build = null, output } = parts;
   const program = new Command("walrus")
     .description("A distributed log: append messages to topics and read them back in order.")
     .option("-V, --version", "print the version")
@@ -287,12 +283,10 @@ Examples:
 function reportError(error: unknown, output: Output): number {
   // The reader of our output has exited (`walrus cli get t --all | head`).
   if (error instanceof Deno.errors.BrokenPipe) return EXIT.failure;
-  const exitCode = exitCodeOf(error);
   // The parser has already printed its own errors.
-  const isPrinted = error instanceof Error && error.name === "CommanderError";
-  if (!isPrinted) {
+  if (!(error instanceof CommanderError)) {
     const withStack = Deno.env.get("WALRUS_LOG") === "debug";
     output.error(`walrus: ${describeError(error, { withStack })}\n`);
   }
-  return exitCode;
+  return exitCodeOf(error);
 }

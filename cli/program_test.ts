@@ -2,14 +2,7 @@ import { deepStrictEqual, doesNotMatch, match, ok, strictEqual } from "node:asse
 import { type FakeNode, startFakeNode } from "../tests/helpers/client/mod.ts";
 import { startTestNode } from "../tests/helpers/test_node.ts";
 import { formatAddress } from "../world/mod.ts";
-import {
-  HELP_COLUMNS,
-  HELP_LINES_MAX,
-  type Output,
-  painterFor,
-  pathOf,
-  withSubcommands,
-} from "./common/mod.ts";
+import { HELP_COLUMNS, type Output, painterFor, pathOf, withSubcommands } from "./common/mod.ts";
 import { findFreePorts } from "../tools/local/mod.ts";
 import { makeProgram, runProgram } from "./program.ts";
 import { offsetsTable } from "./shell/group_commands.ts";
@@ -28,6 +21,9 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
   const code = await runProgram(args, { output });
   return { code, ...said };
 }
+
+/** Maximum length of a command's help, so that it fits on one screen. */
+const HELP_LINES_MAX = 44;
 
 Deno.test("a usage error doesn't quote the password of a URL", async () => {
   const commands = [

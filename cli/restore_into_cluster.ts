@@ -30,24 +30,20 @@ export async function restoreIntoCluster(
   const { output } = parts, name = flags.as!;
   const access = accessOf(flags, passwordPrompt(output));
   const addresses = flags.dataDir ? [OWNER_SOCKET_ADDRESS] : flags.addr;
-  const client = await WalrusClient.connect(addresses, { timeoutMs: TIMEOUT_MS, ...access });
-  try {
-    const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
-    return await withPlan({ ...flags, runningId }, parts, async (plan) => {
-      output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
-      const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
-      const topic = { name, partitions: partitions.length, settings };
-      const { id } = await client.http<Import>("POST /v1/imports", topic);
-      const holes = await sendAll(plan, { client, id, output });
-      await client.http(`POST /v1/imports/${id}/finish`);
-      const losses = lossesOf(plan, holes);
-      output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
-      if (losses.length > 0) output.out(await suggestionOf(plan, flags.topic));
-      return losses.length > 0 ? EXIT.failure : EXIT.ok;
-    });
-  } finally {
-    await client.close();
-  }
+  await using client = await WalrusClient.connect(addresses, { timeoutMs: TIMEOUT_MS, ...access });
+  const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
+  return await withPlan({ ...flags, runningId }, parts, async (plan) => {
+    output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
+    const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
+    const topic = { name, partitions: partitions.length, settings };
+    const { id } = await client.http<Import>("POST /v1/imports", topic);
+    const holes = await sendAll(plan, { client, id, output });
+    await client.http(`POST /v1/imports/${id}/finish`);
+    const losses = lossesOf(plan, holes);
+    output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
+    if (losses.length > 0) output.out(await suggestionOf(plan, flags.topic));
+    return losses.length > 0 ? EXIT.failure : EXIT.ok;
+  });
 }
 
 async function sendAll(

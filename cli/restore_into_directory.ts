@@ -17,16 +17,9 @@ import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
 import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
-import {
-  bytesText,
-  durationText,
-  lossesOf,
-  restorePointLine,
-  suggestionOf,
-  warningsOf,
-  withPlan,
-} from "./opened_backup.ts";
+import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
+import { bytesText, durationText } from "../world/units.ts";
 
 /** By default, backups up to this size are downloaded completely. That takes minutes, and the node needs no bucket. */
 const DOWNLOADED_BYTES_MAX = 16e9;

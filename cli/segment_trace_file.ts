@@ -7,23 +7,23 @@
  */
 
 import { type SegmentEvents, SegmentTrace } from "../server/replication/mod.ts";
-import { FailureError, systemReason } from "./common/mod.ts";
+import { FailureError, systemReason, writeAll } from "./common/mod.ts";
 
 /** Opens the node's trace file for appending. @throws {FailureError} if the file can't be opened. */
-export function openTraceFile(folder: string, nodeId: number): SegmentEvents {
-  const file = openFile(folder, nodeId);
+export function openTraceFile(directory: string, nodeId: number): SegmentEvents {
+  const file = openFile(directory, nodeId);
   const encoder = new TextEncoder();
-  return new SegmentTrace(nodeId, (event) => {
-    const bytes = encoder.encode(`${JSON.stringify(event)}\n`);
-    for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
-  });
+  return new SegmentTrace(
+    nodeId,
+    (event) => writeAll(file, encoder.encode(`${JSON.stringify(event)}\n`)),
+  );
 }
 
-function openFile(folder: string, nodeId: number): Deno.FsFile {
+function openFile(directory: string, nodeId: number): Deno.FsFile {
   try {
-    Deno.mkdirSync(folder, { recursive: true });
-    return Deno.openSync(`${folder}/node-${nodeId}.jsonl`, { append: true, create: true });
+    Deno.mkdirSync(directory, { recursive: true });
+    return Deno.openSync(`${directory}/node-${nodeId}.jsonl`, { append: true, create: true });
   } catch (error) {
-    throw new FailureError(`Can't write a trace to ${folder}: ${systemReason(error)}.`);
+    throw new FailureError(`Can't write a trace to ${directory}: ${systemReason(error)}.`);
   }
 }

@@ -44,7 +44,7 @@ import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
 import { monitorOldGeneration } from "./old_garbage.ts";
-import { prepareDataDirectory, restrictPermissions, volumeOf } from "./data_directory.ts";
+import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
 import { RELOAD_JOB, type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
@@ -141,7 +141,6 @@ async function serveFrom(
     watcher: reactor,
     ...(shimPath && { shimPath }),
   });
-  await restrictPermissions(dataDir, logger);
   const objectStore = plan.bucket &&
     (await import("./bucket_thread.ts")).openBucket(plan.bucket.url, worker, {
       ...plan.bucket,

@@ -254,7 +254,7 @@ function memorySize(text: string): number {
   );
 }
 
-/** Parses the name of a failure domain (zone or machine). */
+/** Parses the name of a failure domain (zone or host). */
 function domainName(text: string): string {
   if (/^[A-Za-z0-9._-]{1,255}$/.test(text)) return text;
   throw new InvalidArgumentError(

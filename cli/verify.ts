@@ -6,6 +6,7 @@
 
 import {
   COLD_LIST_NAME,
+  type EntryVisitor,
   preserveDirectoryAdvice,
   type VerifyReport,
   verifyStore,
@@ -29,28 +30,32 @@ export interface VerifyArgs {
  * @throws {FailureError | DiskError | ForeignDirectoryError | CorruptionError}
  */
 export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Promise<number> {
-  await requireDataDirectory(args.dataDir);
-  const disk = await openDisk({ directory: args.dataDir, isReadOnly: true });
-  try {
-    const report = await verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c });
-    if (report === null) throw new FailureError(`${args.dataDir} contains no Walrus data.`);
-    out.out(args.json ? `${JSON.stringify(report, null, 2)}\n` : describe(report));
-    return isIntact(report) ? EXIT.ok : EXIT.failure;
-  } finally {
-    await disk.close();
-  }
+  const report = await scanDataDirectory(args.dataDir, (scan) => scan());
+  out.out(args.json ? `${JSON.stringify(report, null, 2)}\n` : describe(report));
+  return isIntact(report) ? EXIT.ok : EXIT.failure;
 }
 
 /** Name of the log store's journal in the report. */
 const JOURNAL = "catalog";
 
-/** Fails if the directory doesn't exist, because opening it would create it. @throws {FailureError} */
-export async function requireDataDirectory(dataDir: string): Promise<void> {
-  const stat = await Deno.stat(dataDir).catch(() => null);
-  if (stat?.isDirectory) return;
-  throw new FailureError(
-    `${dataDir} is not a Walrus data directory. Specify one with --data-dir <path>.`,
-  );
+/** Opens a data directory read-only. `use` may scan it several times. @throws {FailureError} if it has no data. */
+export async function scanDataDirectory(
+  dataDir: string,
+  use: (
+    scan: (visitor?: EntryVisitor) => Promise<VerifyReport | null>,
+  ) => Promise<VerifyReport | null>,
+): Promise<VerifyReport> {
+  // Check first, because opening the directory would create it.
+  if (!(await Deno.stat(dataDir).catch(() => null))?.isDirectory) {
+    throw new FailureError(
+      `${dataDir} is not a Walrus data directory. Specify one with --data-dir <path>.`,
+    );
+  }
+  const disk = await openDisk({ directory: dataDir, isReadOnly: true });
+  const world = { disk, clock: new RealClock(), crc: disk.crc32c };
+  const report = await use((visitor) => verifyStore(world, visitor)).finally(() => disk.close());
+  if (report === null) throw new FailureError(`${dataDir} contains no Walrus data.`);
+  return report;
 }
 
 function isIntact({ bad, badIndex, missing }: VerifyReport): boolean {

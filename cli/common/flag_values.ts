@@ -17,6 +17,9 @@ export function integerBetween(min: number, max: number): (text: string) => numb
   };
 }
 
+/** Parses an integer of at least 1. */
+export const positiveInteger: (text: string) => number = integerBetween(1, Number.MAX_SAFE_INTEGER);
+
 /** Parses a port number. 0 selects an ephemeral port. */
 export const port: (text: string) => number = integerBetween(0, 65_535);
 

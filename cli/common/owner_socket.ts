@@ -14,7 +14,8 @@ import type { UnixListener } from "../../world/real/unix_socket.ts";
 import { systemReason } from "./exit.ts";
 import { readOwnerToken } from "./owner_token.ts";
 
-const FILE_NAME = "owner.sock";
+/** Name of the socket in the data directory. */
+export const OWNER_SOCKET_NAME = "owner.sock";
 
 /** Placeholder for the socket where a client requires an address. Nodes accept its host in HTTP requests. */
 export const OWNER_SOCKET_ADDRESS: Readonly<Address> = { host: "localhost", port: 0 };
@@ -22,17 +23,7 @@ export const OWNER_SOCKET_ADDRESS: Readonly<Address> = { host: "localhost", port
 /** Creates the socket. The caller must hold the directory lock. @throws runtime errors unchanged. */
 export async function listenOnOwnerSocket(dataDir: string): Promise<UnixListener> {
   const { listenOnUnixSocket } = await import("../../world/real/unix_socket.ts");
-  return await listenOnUnixSocket(join(dataDir, FILE_NAME));
-}
-
-/** Returns whether the directory contains a node's socket. */
-export function hasOwnerSocket(dataDir: string): boolean {
-  try {
-    Deno.lstatSync(join(dataDir, FILE_NAME));
-    return true;
-  } catch {
-    return false;
-  }
+  return await listenOnUnixSocket(join(dataDir, OWNER_SOCKET_NAME));
 }
 
 /**
@@ -41,7 +32,7 @@ export function hasOwnerSocket(dataDir: string): boolean {
  * @throws {FailureError} if the token can't be read.
  */
 export function ownerAccessOf(dataDir: string): Pick<ClientOptions, "network" | "password"> {
-  const path = join(dataDir, FILE_NAME);
+  const path = join(dataDir, OWNER_SOCKET_NAME);
   const connect = async () => {
     const { connectToUnixSocket } = await import("../../world/real/unix_socket.ts");
     try {

@@ -8,8 +8,6 @@ import { type Argument, type Command, Help, type Option } from "commander";
 import { withoutUrlSecrets } from "../../world/printable.ts";
 import type { Output } from "./terminal.ts";
 
-/** Maximum length of a command's help, so that it fits on one screen. */
-export const HELP_LINES_MAX = 44;
 /** Width of the help text, unless the terminal is wider. */
 export const HELP_COLUMNS = 80;
 
@@ -58,11 +56,6 @@ export function pathOf(command: Command): string {
   if (command.name() === UNTYPED_ROOT) return "";
   const parent = command.parent === null ? "" : pathOf(command.parent);
   return `${parent} ${command.name()}`.trim();
-}
-
-/** Adds the upper-case name as an alias, matching the text protocol. */
-export function addUpperCaseAlias(command: Command): Command {
-  return command.alias(command.name().toUpperCase());
 }
 
 /** Adds examples to the end of a command's help. */

@@ -10,8 +10,9 @@ import { problemLine } from "../../server/reports/problem.ts";
 import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, type Output } from "../common/mod.ts";
-import { alignedTable, counted } from "./cluster_view.ts";
+import { alignedTable } from "./cluster_view.ts";
 import { pause } from "./signals.ts";
+import { counted } from "../../world/units.ts";
 
 const POLL_MS = 500;
 

@@ -7,7 +7,6 @@
 
 import { type Command, Option } from "commander";
 import { ForbiddenError } from "../../client/errors.ts";
-import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
 import type {
   BackupPrefix,
@@ -16,12 +15,13 @@ import type {
   TopicDetails,
 } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
-import { integerBetween } from "../common/mod.ts";
+import { integerBetween, positiveInteger } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
 import { checkCluster } from "./check.ts";
 import { nodesTable, topicsTable } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
+  type JsonFlag,
   partitionOrTopic,
   printOk,
   printTable,
@@ -29,10 +29,12 @@ import {
   shellCommand,
   type ShellParts,
   topicName,
+  type YesFlag,
 } from "./parts.ts";
 import { replicationCommand } from "./replication_command.ts";
 import { showJson } from "./show.ts";
 import { watchCluster, type WatchFlags } from "./watch.ts";
+import { grouped } from "../../world/units.ts";
 
 const WITHIN_SECONDS_MAX = 86_400;
 const INTERVAL_SECONDS_MAX = 3600;
@@ -40,10 +42,6 @@ const INTERVAL_SECONDS_MAX = 3600;
 const SECRETS_OF_REMOVED_NODE =
   "The cluster secret is then rotated, which invalidates the node's copy and all earlier join tokens.\n" +
   "If the node has a --password-file or a TLS key, replace those manually.\n";
-
-interface JsonFlag {
-  json?: boolean;
-}
 
 /** Creates the commands, in the order in which the help lists them. */
 export function clusterCommands(parts: ShellParts): Command[] {
@@ -88,8 +86,8 @@ function stateCommand(parts: ShellParts): Command {
     examples: ["state logs", "state logs --json"],
   }).argument("<topic>", "", partitionOrTopic)
     .option("--json", "print compact JSON on one line")
-    .action((topic: string, flags: JsonFlag) =>
-      printJson(parts, flags, (client) => client.state(topic))
+    .clientAction(async (client, topic: string, flags: JsonFlag) =>
+      printJson(parts, await client.state(topic), flags)
     );
 }
 
@@ -100,24 +98,13 @@ function metricsCommand(parts: ShellParts): Command {
     examples: ["metrics", "metrics --all"],
   }).option("--all", "show all metrics that the node exports to Prometheus")
     .option("--json", "print compact JSON on one line")
-    .action((flags: JsonFlag & { all?: boolean }) =>
-      printJson(
-        parts,
-        flags,
-        (client) => flags.all ? client.http("GET /v1/metrics") : client.metrics(),
-      )
+    .clientAction(async (client, flags: JsonFlag & { all?: boolean }) =>
+      printJson(parts, await (flags.all ? client.http("GET /v1/metrics") : client.metrics()), flags)
     );
 }
 
-async function printJson(
-  { output, withClient }: ShellParts,
-  { json }: JsonFlag,
-  fetchReport: (client: WalrusClient) => Promise<unknown>,
-): Promise<void> {
-  await withClient(async (client) => {
-    const response = await fetchReport(client);
-    output.out(`${json ? printableJson(response) : showJson(response, output.paint)}\n`);
-  });
+function printJson({ output }: ShellParts, report: unknown, { json }: JsonFlag): void {
+  output.out(`${json ? printableJson(report) : showJson(report, output.paint)}\n`);
 }
 
 function nodesCommand(parts: ShellParts): Command {
@@ -170,25 +157,13 @@ function checkCommand(parts: ShellParts): Command {
     integerBetween(0, WITHIN_SECONDS_MAX),
     0,
   )
-    .option(
-      "--nodes <n>",
-      "fail if the cluster has fewer nodes",
-      integerBetween(1, Number.MAX_SAFE_INTEGER),
-    )
+    .option("--nodes <n>", "fail if the cluster has fewer nodes", positiveInteger)
     .option("--jobs", "list each background job's last success and last error")
     .action(({ jobs, nodes, within }: { within: number; nodes?: number; jobs?: boolean }) => {
       const endMs = performance.now() + within * 1000;
+      const options = { endMs, nodesMin: nodes, listsJobs: jobs, output: parts.output };
       return parts.withClient(
-        (client) =>
-          parts.interruptible((signal) =>
-            checkCluster(client, {
-              endMs,
-              nodesMin: nodes,
-              listsJobs: jobs,
-              output: parts.output,
-              signal,
-            })
-          ),
+        (client) => parts.interruptible((signal) => checkCluster(client, { ...options, signal })),
         { connectUntilMs: endMs },
       );
     });
@@ -206,18 +181,12 @@ function watchCommand(parts: ShellParts): Command {
     integerBetween(1, INTERVAL_SECONDS_MAX),
     1,
   )
-    .option(
-      "-n, --count <n>",
-      "stop after n updates",
-      integerBetween(1, Number.MAX_SAFE_INTEGER),
-    )
+    .option("-n, --count <n>", "stop after n updates", positiveInteger)
     .option("--json", "print each update as a JSON object on one line")
-    .action((flags: WatchFlags) =>
-      parts.withClient((client) =>
-        parts.interruptible(
-          (signal) => watchCluster(client, { flags, signal, output: parts.output }),
-          { key: "q" },
-        )
+    .clientAction((client, flags: WatchFlags) =>
+      parts.interruptible(
+        (signal) => watchCluster(client, { flags, signal, output: parts.output }),
+        { key: "q" },
       )
     );
 }
@@ -230,18 +199,16 @@ function deleteCommand(parts: ShellParts): Command {
     examples: ["delete logs", "delete logs --yes"],
   }).argument("<topic>", "", topicName)
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((topic: string, { yes }: { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        const { id, messages } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
-        // The message count is unknown if a partition has no leader, but the topic can still be deleted.
-        const count = messages === null ? "" : `${messages.toLocaleString("en")} `;
-        const question = `Delete ${topic} and all its ${count}messages?`;
-        await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
-        // Pass the topic id, so that a re-created topic with the same name isn't deleted.
-        await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
-        printOk(parts.output);
-      })
-    );
+    .clientAction(async (client, topic: string, { yes }: YesFlag) => {
+      const { id, messages } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
+      // The message count is unknown if a partition has no leader, but the topic can still be deleted.
+      const count = messages === null ? "" : `${grouped(messages)} `;
+      const question = `Delete ${topic} and all its ${count}messages?`;
+      await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
+      // Pass the topic id, so that a re-created topic with the same name isn't deleted.
+      await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
+      printOk(parts.output);
+    });
 }
 
 function trimCommand(parts: ShellParts): Command {
@@ -256,20 +223,18 @@ function trimCommand(parts: ShellParts): Command {
       "offset of the first message to retain",
       integerBetween(0, Number.MAX_SAFE_INTEGER),
     )
-    .action((name: string, offset: number) =>
-      parts.withClient(async (client) => {
-        const { partition, topic } = splitPartition(name)!;
-        const path = `/v1/topics/${topic}` as const;
-        const firstOf = ({ partitions }: TopicDetails) => partitions[partition ?? 0]!.firstOffset;
-        const before = firstOf(await client.http(`GET ${path}`));
-        const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
-        const first = firstOf(await client.http(`DELETE ${path}/messages?${query}`));
-        printOk(
-          parts.output,
-          ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
-        );
-      })
-    );
+    .clientAction(async (client, name: string, offset: number) => {
+      const { partition, topic } = splitPartition(name)!;
+      const path = `/v1/topics/${topic}` as const;
+      const firstOf = ({ partitions }: TopicDetails) => partitions[partition ?? 0]!.firstOffset;
+      const before = firstOf(await client.http(`GET ${path}`));
+      const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
+      const first = firstOf(await client.http(`DELETE ${path}/messages?${query}`));
+      printOk(
+        parts.output,
+        ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
+      );
+    });
 }
 
 function expectNodesCommand(parts: ShellParts): Command {
@@ -280,12 +245,10 @@ function expectNodesCommand(parts: ShellParts): Command {
       "The number increases automatically when nodes join.",
     examples: ["nodes expect 1", "nodes expect 3"],
   }).argument("<count>", "", integerBetween(1, 2 ** 31 - 1))
-    .action((count: number) =>
-      parts.withClient(async (client) => {
-        await client.http("PUT /v1/cluster/expected-nodes", { count });
-        printOk(parts.output, ` expected nodes: ${count}`);
-      })
-    );
+    .clientAction(async (client, count: number) => {
+      await client.http("PUT /v1/cluster/expected-nodes", { count });
+      printOk(parts.output, ` expected nodes: ${count}`);
+    });
 }
 
 function newBackupPrefixCommand(parts: ShellParts): Command {
@@ -298,19 +261,17 @@ function newBackupPrefixCommand(parts: ShellParts): Command {
       "Prompts for confirmation if standard input is a terminal.",
     examples: ["new-backup-prefix", "check --within 600"],
   }).option("-y, --yes", "don't prompt for confirmation")
-    .action(({ yes }: { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        const question =
-          "Confirm that this is the original cluster. Move its backup to a new prefix?";
-        await requireConfirmation(parts, { question, cancelMessage: "Nothing was changed.", yes });
-        const moved = await client.http<BackupPrefix>("POST /v1/backup/prefixes");
-        printOk(
-          parts.output,
-          ` the backup continues in ${moved.prefix}. Keep ${moved.previousPrefix} ` +
-            `while ${parts.prefix}check reports it as in use, or while you need its restore points`,
-        );
-      })
-    );
+    .clientAction(async (client, { yes }: YesFlag) => {
+      const question =
+        "Confirm that this is the original cluster. Move its backup to a new prefix?";
+      await requireConfirmation(parts, { question, yes });
+      const moved = await client.http<BackupPrefix>("POST /v1/backup/prefixes");
+      printOk(
+        parts.output,
+        ` the backup continues in ${moved.prefix}. Keep ${moved.previousPrefix} ` +
+          `while ${parts.prefix}check reports it as in use, or while you need its restore points`,
+      );
+    });
 }
 
 function removeNodeCommand(parts: ShellParts): Command {
@@ -319,19 +280,17 @@ function removeNodeCommand(parts: ShellParts): Command {
     summary: "Drain a node and remove it from the cluster.",
     note: "Draining runs in the background. Run nodes to see the remaining replicas.",
     examples: ["remove-node 3", "nodes"],
-  }).argument("<id>", "", integerBetween(1, Number.MAX_SAFE_INTEGER))
+  }).argument("<id>", "", positiveInteger)
     .option("--accept-loss", "declare the node lost, even if it has the only copy of some messages")
-    .action((id: number, flags: { acceptLoss?: boolean }) =>
-      parts.withClient(async (client) => {
-        await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
-        const nodes = `${parts.prefix}nodes`;
-        printOk(
-          parts.output,
-          ` node ${id} will be removed after its replicas have moved: see ${nodes}`,
-        );
-        parts.output.out(SECRETS_OF_REMOVED_NODE);
-      })
-    );
+    .clientAction(async (client, id: number, flags: { acceptLoss?: boolean }) => {
+      await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
+      const nodes = `${parts.prefix}nodes`;
+      printOk(
+        parts.output,
+        ` node ${id} will be removed after its replicas have moved: see ${nodes}`,
+      );
+      parts.output.out(SECRETS_OF_REMOVED_NODE);
+    });
 }
 
 function rotateSecretCommand(parts: ShellParts): Command {
@@ -341,15 +300,13 @@ function rotateSecretCommand(parts: ShellParts): Command {
     note: "Existing join tokens become invalid. Clients are not interrupted.\n" +
       "remove-node does this automatically. The --password-file is not affected.",
     examples: ["nodes rotate-secret", "check"],
-  }).action(() =>
-    parts.withClient(async (client) => {
-      const { generation, unreachableNodes } = await client.http<SecretRotation>(
-        "POST /v1/cluster/secret-rotations",
-      );
-      printOk(parts.output, ` rotated the cluster secret (generation ${generation})`);
-      for (const id of unreachableNodes) {
-        parts.warn(`node ${id} is unreachable: it will receive the new secret when it reconnects`);
-      }
-    })
-  );
+  }).clientAction(async (client) => {
+    const { generation, unreachableNodes } = await client.http<SecretRotation>(
+      "POST /v1/cluster/secret-rotations",
+    );
+    printOk(parts.output, ` rotated the cluster secret (generation ${generation})`);
+    for (const id of unreachableNodes) {
+      parts.warn(`node ${id} is unreachable: it will receive the new secret when it reconnects`);
+    }
+  });
 }

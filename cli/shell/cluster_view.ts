@@ -6,7 +6,8 @@
 
 import type { Cluster, Node, Topic } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import type { Paint } from "../common/mod.ts";
+import { type Paint, painterFor, timeText } from "../common/mod.ts";
+import { counted, grouped } from "../../world/units.ts";
 
 /** The cluster status at one point in time. */
 export interface ClusterSnapshot {
@@ -30,7 +31,7 @@ export interface ScreenOptions {
 
 const MEGABYTE = 1_000_000;
 /** Placeholder for an unknown value. */
-const NONE = "-";
+export const NONE = "-";
 /** Failure domain columns, shown only if at least one node has a value. */
 const PLACEMENT_KEYS = ["zone", "machine"] as const;
 
@@ -111,7 +112,7 @@ export function clusterScreen(
   const lines = [
     paint("bold", cut(clusterLine(change), columns)),
     "",
-    ...nodesTable(nodes, UNPAINTED, change).map((line, i) =>
+    ...nodesTable(nodes, painterFor(false), change).map((line, i) =>
       styled(cut(line, columns), { i, paint, isAlarm: nodes[i - 1]?.isLive === false })
     ),
     "",
@@ -123,7 +124,6 @@ export function clusterScreen(
   return lines.slice(0, rows);
 }
 
-const UNPAINTED: Paint = (_style, text) => text;
 /** Lines besides the node and topic rows: the summary, two blank lines, two headers and the omitted-topic count. */
 const FIXED_LINES = 6;
 
@@ -135,10 +135,10 @@ export function clusterLine({ now, before }: ClusterChange): string {
     .map(({ id }) => `STORAGE FAILED on node ${id}, `).join("");
   const live = nodes.filter((node) => node.isLive).length;
   const leader = nodes.find((node) => node.role === "leader")?.id ?? "none";
-  const known = nodes.map((node) => rateOf(node, { now, before })).filter((rate) => rate !== null);
-  const rate = known.length === 0
+  const rates = nodes.map((node) => rateOf(node, { now, before })).filter((rate) => rate !== null);
+  const rate = rates.length === 0
     ? NONE
-    : grouped(Math.round(known.reduce((sum, x) => sum + x, 0)));
+    : grouped(Math.round(rates.reduce((sum, x) => sum + x, 0)));
   return printableText(
     `${time.slice(11, 19)}Z  ${failed}${live} of ${nodes.length} nodes live, ` +
       `metadata leader ${leader}, ${counted(topicCount, "topic")}, ` +
@@ -168,7 +168,7 @@ function rateOf({ appended, id }: Node, { now, before }: ClusterChange): number 
 export function alignedTable(
   head: readonly string[],
   rows: readonly (readonly string[])[],
-  { right }: { right: readonly string[] },
+  { right = [] }: { right?: readonly string[] } = {},
 ): string[] {
   const all = [head, ...rows.map((row) => row.map(printableText))];
   const widths = head.map((_, i) => longestOf(all.map((row) => row[i]!)));
@@ -184,19 +184,14 @@ function longestOf(texts: readonly string[]): number {
   return texts.reduce((longest, { length }) => Math.max(longest, length), 0);
 }
 
-/** Formats a number with thousands separators. Avoids `Intl`, which takes 20 ms to load. */
-export function grouped(count: number): string {
-  return String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ",");
-}
-
 /** Formats a count with thousands separators, or returns a placeholder if it is unknown. */
 export function countText(count: number | null): string {
   return count === null ? NONE : grouped(count);
 }
 
-/** Formats a count with a singular or plural noun: `1 node`, `2,000 nodes`. */
-export function counted(count: number, thing: string): string {
-  return `${grouped(count)} ${thing}${count === 1 ? "" : "s"}`;
+/** Formats an ISO 8601 time in the local zone, or returns a placeholder if it is unknown. */
+export function isoTimeText(time: string | null): string {
+  return time === null ? NONE : timeText(Date.parse(time));
 }
 
 function cut(line: string, columns: number): string {

@@ -7,7 +7,7 @@
 import type { Command } from "commander";
 
 /** Names available for completion. */
-export interface KnownNames {
+export interface CompletionNames {
   topics: Iterable<string>;
   /** Node ids. */
   nodes: Iterable<number>;
@@ -19,7 +19,7 @@ export interface KnownNames {
 export function complete(
   line: string,
   commands: readonly Command[],
-  known: KnownNames,
+  available: CompletionNames,
 ): [string[], string] {
   const words = line.trimStart().split(/\s+/);
   const last = words.at(-1)!;
@@ -36,7 +36,7 @@ export function complete(
     command = below;
     before = before.slice(1);
   }
-  const candidates = candidatesFor(command, before, last, { commands, known });
+  const candidates = candidatesFor(command, before, last, { commands, available });
   return [candidates.filter((candidate) => candidate.startsWith(last)), last];
 }
 
@@ -44,14 +44,14 @@ function candidatesFor(
   command: Command,
   before: readonly string[],
   last: string,
-  { commands, known }: { commands: readonly Command[]; known: KnownNames },
+  { commands, available }: { commands: readonly Command[]; available: CompletionNames },
 ): string[] {
   const previous = before.at(-1);
   const option = command.options.find(({ short, long }) =>
     previous !== undefined && (previous === short || previous === long)
   );
   if (option !== undefined && (option.required || option.optional)) {
-    if (option.long === "--file") return known.paths(last);
+    if (option.long === "--file") return available.paths(last);
     return (option.argChoices ?? []).map(completeWord);
   }
   if (last.startsWith("-")) {
@@ -68,9 +68,9 @@ function candidatesFor(
   }
   switch (command.registeredArguments[0]?.name()) {
     case "topic":
-      return [...known.topics].sort().map(completeWord);
+      return [...available.topics].sort().map(completeWord);
     case "id":
-      return [...known.nodes].sort((a, b) => a - b).map(String).map(completeWord);
+      return [...available.nodes].sort((a, b) => a - b).map(String).map(completeWord);
     case "command":
       return commands.map((command) => command.name()).map(completeWord);
     default:
@@ -82,12 +82,12 @@ function completeWord(word: string): string {
   return `${word} `;
 }
 
-/** Returns all paths in the directory of `prefix`. See {@link KnownNames.paths}. */
+/** Returns all paths in the directory of `prefix`. See {@link CompletionNames.paths}. */
 export function pathsFrom(prefix: string): string[] {
-  const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const directory = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   try {
-    return [...Deno.readDirSync(folder === "" ? "." : folder)]
-      .map(({ name, isDirectory }) => `${folder}${name}${isDirectory ? "/" : " "}`)
+    return [...Deno.readDirSync(directory === "" ? "." : directory)]
+      .map(({ name, isDirectory }) => `${directory}${name}${isDirectory ? "/" : " "}`)
       .sort();
   } catch {
     return []; // The directory doesn't exist or is unreadable.

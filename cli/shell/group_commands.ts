@@ -4,32 +4,24 @@
  * @module
  */
 
-import { type Command, InvalidArgumentError } from "commander";
-import type { WalrusClient } from "../../client/mod.ts";
+import type { Command } from "commander";
 import { splitPartition } from "../../client/wire/mod.ts";
-import type {
-  Group,
-  GroupChanges,
-  GroupDetails,
-  GroupReset,
-} from "../../server/protocols/http/api.ts";
+import type { Group, GroupChanges, GroupDetails } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { FailureError, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
-import { alignedTable, counted, countText, grouped } from "./cluster_view.ts";
+import { alignedTable, countText, isoTimeText, NONE } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
-import { partitionOrTopic, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
-
-/** Placeholder for an unknown value. */
-const NONE = "-";
-
-interface ResetFlags {
-  to: ResetPoint;
-  dryRun?: boolean;
-  json?: boolean;
-}
-
-/** The target of an offset reset. */
-type ResetPoint = { offset: number } | { time: string } | { to: "first" | "end" };
+import {
+  type JsonFlag,
+  partitionOrTopic,
+  printOk,
+  printTable,
+  requireConfirmation,
+  shellCommand,
+  type ShellParts,
+  type YesFlag,
+} from "./parts.ts";
+import { counted, grouped } from "../../world/units.ts";
+import { changesTable, type ResetFlags, TARGET_NOTE, targetParser } from "./offset_reset.ts";
 
 function pathOf(group: string): `/v1/groups/${string}` {
   return `/v1/groups/${encodeURIComponent(group)}`;
@@ -44,16 +36,14 @@ export function groupsCommand(parts: ShellParts): Command {
     examples: ["groups", "groups billing"],
   }).argument("[group]", "show the offsets and members of this group")
     .option("--json", "print JSON with more details")
-    .action((group: string | undefined, { json }: { json?: boolean }) =>
-      parts.withClient(async (client) => {
-        if (group === undefined) {
-          const groups = await listOf(client, "groups");
-          return printTable(parts, { groups }, { json, table: () => groupsTable(groups) });
-        }
-        const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
-        printTable(parts, details, { json, table: offsetsTable });
-      })
-    )
+    .clientAction(async (client, group: string | undefined, { json }: JsonFlag) => {
+      if (group === undefined) {
+        const groups = await listOf(client, "groups");
+        return printTable(parts, { groups }, { json, table: () => groupsTable(groups) });
+      }
+      const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
+      printTable(parts, details, { json, table: offsetsTable });
+    })
     .addCommand(resetCommand(parts))
     .addCommand(deleteCommand(parts));
 }
@@ -84,7 +74,7 @@ export function offsetsTable(
       return [
         `${topicPartition.topic}/${topicPartition.partition}`,
         ...[committed, end, lag].map(countText),
-        committedTime === null ? NONE : timeText(Date.parse(committedTime)),
+        isoTimeText(committedTime),
         member === undefined ? NONE : `${member.client} at ${member.host}`,
       ];
     },
@@ -96,62 +86,34 @@ function resetCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "reset",
     summary: "Reset the offsets of an inactive group.",
-    note:
-      `The target is beginning, end, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
-      "A time selects the first message with that timestamp or a later one.",
+    note: TARGET_NOTE + "A time selects the first message with that timestamp or a later one.",
     examples: [
       "groups reset billing orders --to 2h --dry-run",
       "groups reset billing orders/3 --to 1200",
     ],
   }).argument("<group>")
     .argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
-    .requiredOption("--to <target>", "where the group resumes consuming", resetPoint)
+    .requiredOption(
+      "--to <target>",
+      "where the group resumes consuming",
+      targetParser("first", "end"),
+    )
     .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
-    .action((group: string, topic: string, { dryRun, json, to }: ResetFlags) =>
-      parts.withClient(async (client) => {
-        const isDryRun = dryRun === true;
-        const { partition, topic: name } = splitPartition(topic)!;
-        const topicPartition = { topic: name, ...partition !== null && { partition } };
-        const reset: GroupReset = { ...topicPartition, ...to, dryRun: isDryRun };
-        const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, reset);
-        const table = () => changesTable(changes, { isDryRun });
-        printTable(parts, { changes }, { json, table });
+    .clientAction(
+      async (client, group: string, name: string, { dryRun = false, json, to }: ResetFlags) => {
+        const { partition, topic } = splitPartition(name)!;
+        const body = { ...to, topic, partition: partition ?? undefined, dryRun };
+        const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, body);
+        printTable(parts, { changes }, { json, table: () => changesTable(changes, dryRun) });
         if (changes.every(({ from }) => from === null)) {
           parts.warn(
-            `${group} had no committed offsets in ${topic}. Check the group name with ${parts.prefix}groups`,
+            `${group} had no committed offsets in ${name}. Check the group name with ${parts.prefix}groups`,
           );
         }
-        if (!json && !isDryRun) printOk(parts.output);
-      })
+        if (!json && !dryRun) printOk(parts.output);
+      },
     );
-}
-
-/** Parses the value of `--to`. @throws {InvalidArgumentError} */
-export function resetPoint(text: string): ResetPoint {
-  if (text === "end") return { to: text };
-  // The HTTP API uses `first`. `beginning` matches `tail --from`.
-  if (text === "beginning" || text === "first") return { to: "first" };
-  if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
-  const time = parseTime(text, Date.now());
-  if (time !== null) return { time: new Date(time).toISOString() };
-  throw new InvalidArgumentError(
-    `Expected beginning, end, an offset, or a time in the past: ${TIME_FORMS}.`,
-  );
-}
-
-/** Returns a table of each partition's offset before and after a reset or seek. */
-export function changesTable(
-  changes: GroupChanges["changes"],
-  { isDryRun }: { isDryRun: boolean },
-): string[] {
-  const counts = isDryRun ? ["current", "new"] : ["before", "after"];
-  const rows = changes.map(({ from, partition, to, topic }) => [
-    `${topic}/${partition}`,
-    countText(from),
-    grouped(to),
-  ]);
-  return alignedTable(["partition", ...counts], rows, { right: counts });
 }
 
 function deleteCommand(parts: ShellParts): Command {
@@ -162,22 +124,14 @@ function deleteCommand(parts: ShellParts): Command {
     examples: ["groups delete billing", "groups delete billing --yes"],
   }).argument("<group>")
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((group: string, { yes }: { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        if (!yes && parts.confirm !== null) await confirmDeletion(client, group, parts.confirm);
-        await client.http(`DELETE ${pathOf(group)}`);
-        printOk(parts.output);
-      })
-    );
-}
-
-async function confirmDeletion(
-  client: WalrusClient,
-  group: string,
-  confirm: NonNullable<ShellParts["confirm"]>,
-): Promise<void> {
-  const { partitionCount } = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
-  const what = `and its committed offsets for ${counted(partitionCount, "partition")}`;
-  if (await confirm(`Delete ${printableText(group)} ${what}?`)) return;
-  throw new FailureError("Nothing was deleted.");
+    .clientAction(async (client, group: string, { yes }: YesFlag) => {
+      if (!yes && parts.confirm !== null) {
+        const { partitionCount } = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
+        const offsets = `committed offsets for ${counted(partitionCount, "partition")}`;
+        const question = `Delete ${printableText(group)} and its ${offsets}?`;
+        await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted." });
+      }
+      await client.http(`DELETE ${pathOf(group)}`);
+      printOk(parts.output);
+    });
 }

@@ -28,13 +28,17 @@ export function loadHistory(path: string | null): string[] {
   }
 }
 
-/** Replaces the file atomically. @throws {Deno.errors} if the write fails. */
+/** Replaces the file atomically. */
 export function saveHistory(path: string, newestFirst: readonly string[]): void {
-  const lines = newestFirst.slice(0, HISTORY_LINES_MAX).reverse();
-  Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });
+  const text = newestFirst.slice(0, HISTORY_LINES_MAX).reverse().map((line) => `${line}\n`).join(
+    "",
+  );
   const unfinished = `${path}.${Deno.pid}`;
-  Deno.writeTextFileSync(unfinished, lines.map((line) => `${line}\n`).join(""), {
-    mode: FILE_MODE,
-  });
-  Deno.renameSync(unfinished, path);
+  try {
+    Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });
+    Deno.writeTextFileSync(unfinished, text, { mode: FILE_MODE });
+    Deno.renameSync(unfinished, path);
+  } catch {
+    // Without a writable home directory, the shell works but doesn't persist its history.
+  }
 }

@@ -23,7 +23,7 @@
  */
 
 import { type Command, Option } from "commander";
-import type { Bytes, Message, NewMessage } from "../../client/mod.ts";
+import type { Message, NewMessage } from "../../client/mod.ts";
 import { printableJson } from "../../world/mod.ts";
 import { FailureError, type Output } from "../common/mod.ts";
 import { printable } from "./show.ts";
@@ -39,6 +39,9 @@ export interface FormatFlags {
 /** A message value, with any other fields that are available. */
 export type PrintedMessage = Pick<Message, "value"> & Partial<Message>;
 
+/** The destination of printed messages. */
+export type MessageOutput = Pick<Output, "isTerminal" | "out" | "outBytes">;
+
 const LINE_FEED = Uint8Array.of(0x0a);
 const NUL = Uint8Array.of(0);
 const NO_BYTES = new Uint8Array(0);
@@ -47,7 +50,7 @@ const HEX_ROW_BYTES = 16;
 const SHOWN_LENGTH_MAX = 60;
 
 /** Adds the format flags to a command. */
-export function addFormatFlags(command: Command): Command {
+export function addFormatFlags<Target extends Command>(command: Target): Target {
   return command
     .addOption(new Option("--raw", "print raw values, with no delimiter"))
     .addOption(new Option("--json", "print one JSON object per line").conflicts("raw"))
@@ -60,27 +63,17 @@ export function addFormatFlags(command: Command): Command {
 
 /** Returns a function that prints messages to `output` in the selected format. */
 export function messagePrinter(
-  output: Output,
+  output: MessageOutput,
   { raw, json, hex, null: isNulEnded }: FormatFlags,
 ): (message: PrintedMessage) => void {
   if (json) return (message) => output.out(`${jsonOf(message)}\n`);
-  const print = valuePrinter(output, { raw, hex, isNulEnded });
-  return ({ value }) => print(value ?? NO_BYTES);
-}
-
-function valuePrinter(
-  output: Output,
-  { raw, hex, isNulEnded }: Record<"raw" | "hex" | "isNulEnded", boolean | undefined>,
-): (bytes: Uint8Array) => void {
-  if (raw) return (bytes) => output.outBytes(bytes);
-  if (hex) return (bytes) => output.out(hexOf(bytes));
-  if (output.isTerminal && !isNulEnded) {
-    return (bytes) => output.out(`${printable(bytes)}\n`);
+  if (hex) return ({ value }) => output.out(hexOf(value ?? NO_BYTES));
+  if (output.isTerminal && !raw && !isNulEnded) {
+    return ({ value }) => output.out(`${printable(value ?? NO_BYTES)}\n`);
   }
-  const end = isNulEnded ? NUL : LINE_FEED;
-  return (bytes) => {
-    output.outBytes(bytes);
-    output.outBytes(end);
+  return ({ value }) => {
+    output.outBytes(value ?? NO_BYTES);
+    if (!raw) output.outBytes(isNulEnded ? NUL : LINE_FEED);
   };
 }
 
@@ -112,12 +105,12 @@ function inJson(
 }
 
 /** Parses a line in the `--json` format. @throws {FailureError} if it is malformed. */
-export function messageOfJson(line: string): Bytes | NewMessage {
+export function messageOfJson(line: string): NewMessage {
   try {
     const { text, base64, key, key_base64, headers, timestamp_ms } = JSON.parse(line);
     const value = fromJson(text, base64);
     if (value !== undefined) {
-      const message = {
+      return {
         value,
         key: fromJson(key, key_base64) ?? null,
         headers: (headers ?? []).map((header: Record<string, unknown>) => ({
@@ -126,9 +119,6 @@ export function messageOfJson(line: string): Bytes | NewMessage {
         })),
         timestampMs: timestamp_ms ?? null,
       };
-      const isPlain = value !== null && message.key === null && message.headers.length === 0 &&
-        message.timestampMs === null;
-      return isPlain ? value : message;
     }
   } catch { /* Fall through to the error below. */ }
   const shown = line.length > SHOWN_LENGTH_MAX ? `${line.slice(0, SHOWN_LENGTH_MAX)}…` : line;

@@ -8,14 +8,7 @@ import { Command } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
 import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/mod.ts";
 import { printableJson } from "../../world/mod.ts";
-import {
-  addExamples,
-  addUpperCaseAlias,
-  FailureError,
-  nearest,
-  type Output,
-  UsageError,
-} from "../common/mod.ts";
+import { addExamples, FailureError, nearest, type Output, UsageError } from "../common/mod.ts";
 
 /** An operation that finishes promptly after the signal aborts. */
 export type Interruptible<T> = (signal: AbortSignal) => Promise<T>;
@@ -58,11 +51,36 @@ export interface CommandTexts {
   examples: readonly [string, string];
 }
 
-/** Creates a command with its help text and an upper-case alias. */
-export function shellCommand(parts: ShellParts, options: CommandTexts): Command {
-  const command = new Command(options.name).description(options.summary);
+/** A `walrus cli` command. */
+export class ShellCommand extends Command {
+  readonly #parts: ShellParts;
+
+  constructor(name: string, parts: ShellParts) {
+    super(name);
+    this.#parts = parts;
+  }
+
+  /** Like `action()`, but connects first, and passes the client before the arguments and flags. */
+  clientAction<Args extends unknown[]>(
+    action: (client: WalrusClient, ...args: Args) => Promise<number | void>,
+  ): this {
+    return this.action((...args) =>
+      this.#parts.withClient((client) => action(client, ...args as Args))
+    );
+  }
+}
+
+/** The parsed `--json` flag. */
+export type JsonFlag = { json?: boolean };
+/** The parsed `--yes` flag. */
+export type YesFlag = { yes?: boolean | undefined };
+
+/** Creates a command with its help text, and an upper-case alias as in the text protocol. */
+export function shellCommand(parts: ShellParts, options: CommandTexts): ShellCommand {
+  const command = new ShellCommand(options.name, parts).description(options.summary);
   if (options.note !== undefined) command.addHelpText("after", `\n${options.note}`);
-  return addExamples(addUpperCaseAlias(command), parts.prefix, options.examples);
+  addExamples(command, parts.prefix, options.examples);
+  return command.alias(options.name.toUpperCase());
 }
 
 /** Maps command names from other tools to their equivalents here, including subcommands of `users` and `groups`. */
@@ -121,10 +139,9 @@ export function topicName(text: string): string {
 /** Prompts on a terminal before an irreversible step, unless `yes` is set. Throws `cancelMessage` if declined. */
 export async function requireConfirmation(
   { confirm }: ShellParts,
-  { question, cancelMessage, yes }: {
+  { question, cancelMessage = "Nothing was changed.", yes }: YesFlag & {
     question: string;
-    cancelMessage: string;
-    yes: boolean | undefined;
+    cancelMessage?: string;
   },
 ): Promise<void> {
   if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(cancelMessage);

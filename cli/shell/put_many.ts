@@ -7,6 +7,7 @@
 import { OutcomeUnknownError } from "../../client/errors.ts";
 import type { Bytes, NewMessage } from "../../client/mod.ts";
 import { FailureError } from "../common/mod.ts";
+import { consecutiveRanges } from "./show.ts";
 
 /** Maximum number of messages in flight. With more, their state outlives young collections, which costs more CPU. */
 export const IN_FLIGHT_MAX = 2048;
@@ -128,12 +129,7 @@ function lengthOf(message: Bytes | NewMessage): number {
 
 /** Formats numbers as ranges: "3, 5 to 9". */
 function rangesText(numbers: readonly number[]): string {
-  const ranges: { first: number; last: number }[] = [];
-  for (const number of numbers.toSorted((a, b) => a - b)) {
-    const range = ranges.at(-1);
-    if (range?.last === number - 1) range.last = number;
-    else ranges.push({ first: number, last: number });
-  }
+  const ranges = consecutiveRanges(numbers.toSorted((a, b) => a - b));
   const shown = ranges.slice(0, RANGES_SHOWN_MAX)
     .map(({ first, last }) => first === last ? `${first}` : `${first} to ${last}`);
   const more = ranges.length - shown.length;

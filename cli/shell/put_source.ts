@@ -80,9 +80,7 @@ export function sourceOf(
   };
 }
 
-async function* messagesOfJson(
-  lines: AsyncIterable<Uint8Array>,
-): AsyncGenerator<Bytes | NewMessage> {
+async function* messagesOfJson(lines: AsyncIterable<Uint8Array>): AsyncGenerator<NewMessage> {
   for await (const line of lines) {
     const text = new TextDecoder().decode(line);
     if (text.trim() !== "") yield messageOfJson(text); // Many files end with an empty line.
@@ -99,7 +97,8 @@ export function withFlags(
   return { ...whole, ...key !== undefined && { key }, ...header && { headers: header } };
 }
 
-async function openFile(path: string): Promise<AsyncIterable<Uint8Array>> {
+/** Opens a file for reading. @throws {FailureError} */
+export async function openFile(path: string): Promise<AsyncIterable<Uint8Array>> {
   try {
     const { isDirectory } = await Deno.stat(path);
     if (!isDirectory) return (await Deno.open(path)).readable;

@@ -31,8 +31,9 @@ Deno.test("sourceOf() with --json reads what tail --json and dump --json print",
     const source = await sourceOf(["-"], { json: true }, { standardInput })();
     return source.kind === "many" ? await Array.fromAsync(source.messages) : [];
   };
-  deepStrictEqual(await read(printed), messages);
-  deepStrictEqual(await read(`${printed.replaceAll("\n", "\r\n")}\r\n`), messages);
+  const expected = messages.map((value) => ({ value, key: null, headers: [], timestampMs: null }));
+  deepStrictEqual(await read(printed), expected);
+  deepStrictEqual(await read(`${printed.replaceAll("\n", "\r\n")}\r\n`), expected);
   for (const line of ["plain text", "7", "{}", '{"text":7}', '{"base64":"%"}']) {
     await rejects(read(`${line}\n`), /is not a message in the format of tail --json/);
   }

@@ -15,18 +15,21 @@ import type {
   RedriveResult,
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { configOption, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
-import { alignedTable, counted, grouped } from "./cluster_view.ts";
-import { changesTable } from "./group_commands.ts";
+import { configOption } from "../common/mod.ts";
+import { alignedTable, isoTimeText } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
+  type JsonFlag,
   partitionOrTopic,
   printOk,
   printTable,
   requireConfirmation,
   shellCommand,
   type ShellParts,
+  type YesFlag,
 } from "./parts.ts";
+import { counted, grouped } from "../../world/units.ts";
+import { changesTable, type ResetFlags, TARGET_NOTE, targetParser } from "./offset_reset.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
 const ONE_REDRIVEN: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
@@ -46,8 +49,8 @@ export function queuesCommand(parts: ShellParts): Command {
   }).argument("[topic]", "list only the queues of this topic")
     .argument("[queue]", "show the workers and settings of this queue")
     .option("--json", "print JSON with more details")
-    .action((topic: string | undefined, queue: string | undefined, { json }: { json?: boolean }) =>
-      parts.withClient(async (client) => {
+    .clientAction(
+      async (client, topic: string | undefined, queue: string | undefined, { json }: JsonFlag) => {
         if (queue !== undefined) {
           const details = await client.http<QueueDetails>(`GET ${pathOf(topic!, queue)}`);
           return printTable(parts, details, { json, table: detailsTables });
@@ -55,7 +58,7 @@ export function queuesCommand(parts: ShellParts): Command {
         const all = await listOf(client, "queues");
         const queues = all.filter((each) => each.topic === (topic ?? each.topic));
         printTable(parts, { queues }, { json, table: () => queuesTable(queues) });
-      })
+      },
     )
     .addCommand(setCommand(parts))
     .addCommand(purgeCommand(parts))
@@ -73,7 +76,7 @@ function queuesTable(queues: readonly Queue[]): string[] {
       queue.topic,
       queue.name,
       ...[waiting, acquired, delayed, retried, deadLetters + archiving, lost].map(grouped),
-      oldestTime === null ? "-" : timeText(Date.parse(oldestTime)),
+      isoTimeText(oldestTime),
       unavailableCount > 0
         ? `${counted(unavailableCount, "partition")} unavailable`
         : queue.isFull
@@ -95,7 +98,7 @@ function detailsTables(details: QueueDetails): string[] {
       ? []
       : ["", ...alignedTable(["worker", "in flight"], workers, { right: ["in flight"] })],
     "",
-    ...alignedTable(["setting", "value", "description"], settings, { right: [] }),
+    ...alignedTable(["setting", "value", "description"], settings),
   ];
 }
 
@@ -110,11 +113,11 @@ function setCommand(parts: ShellParts): Command {
     ],
   }).argument("<topic>").argument("<queue>")
     .addOption(configOption("set a queue setting; can be repeated"))
-    .action((topic: string, queue: string, { config = {} }: { config?: object }) =>
-      parts.withClient(async (client) => {
+    .clientAction(
+      async (client, topic: string, queue: string, { config = {} }: { config?: object }) => {
         await client.http(`PUT ${pathOf(topic, queue)}`, { settings: config });
         printOk(parts.output);
-      })
+      },
     );
 }
 
@@ -127,29 +130,19 @@ function purgeCommand(parts: ShellParts): Command {
     examples: ["queues purge mails senders", "queues purge mails senders --yes"],
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
-        await requireConfirmation(parts, { question, cancelMessage: "Nothing was purged.", yes });
-        const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
-        printOk(parts.output, ` ${counted(purged, "message")} purged`);
-      })
-    );
-}
-
-interface SeekFlags {
-  to: ReturnType<typeof seekPosition>;
-  dryRun?: boolean;
-  json?: boolean;
-  yes?: boolean;
+    .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
+      const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
+      await requireConfirmation(parts, { question, cancelMessage: "Nothing was purged.", yes });
+      const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
+      printOk(parts.output, ` ${counted(purged, "message")} purged`);
+    });
 }
 
 function seekCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "seek",
     summary: "Reset a queue's offset to replay or skip messages.",
-    note:
-      `The target is earliest, latest, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
+    note: TARGET_NOTE +
       "Earlier messages count as acknowledged, later messages become available, and\n" +
       "all leases are revoked. Prompts for confirmation on a terminal.",
     examples: [
@@ -158,42 +151,26 @@ function seekCommand(parts: ShellParts): Command {
     ],
   }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
     .argument("<queue>")
-    .requiredOption("--to <target>", "where the queue resumes delivery", seekPosition)
+    .requiredOption(
+      "--to <target>",
+      "where the queue resumes delivery",
+      targetParser("earliest", "latest"),
+    )
     .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((partitionName: string, queue: string, { dryRun = false, json, to, yes }: SeekFlags) =>
-      parts.withClient(async (client) => {
-        const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
-        await requireConfirmation(parts, {
-          question,
-          cancelMessage: "Nothing was changed.",
-          yes: yes || dryRun,
-        });
-        const { partition, topic } = splitPartition(partitionName)!;
-        const body = { ...to, dryRun, ...partition !== null && { partition } };
-        const { changes } = await client.http<QueueChanges>(
-          `POST ${pathOf(topic, queue)}/seek`,
-          body,
-        );
-        const rows = changes.map((change) => ({ ...change, topic }));
-        const table = () => changesTable(rows, { isDryRun: dryRun });
-        printTable(parts, { changes }, { json, table });
-        if (!json && !dryRun) printOk(parts.output);
-      })
-    );
-}
-
-/** Parses `--to`. Also accepts `beginning` and `end`, as `groups reset` does. @throws {InvalidArgumentError} */
-function seekPosition(text: string): { to: string } | { offset: number } | { time: string } {
-  if (text === "earliest" || text === "beginning") return { to: "earliest" };
-  if (text === "latest" || text === "end") return { to: "latest" };
-  if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
-  const time = parseTime(text, Date.now());
-  if (time !== null) return { time: new Date(time).toISOString() };
-  throw new InvalidArgumentError(
-    `Expected earliest, latest, an offset, or a time in the past: ${TIME_FORMS}.`,
-  );
+    .clientAction(async (client, name: string, queue: string, flags: ResetFlags & YesFlag) => {
+      const { dryRun = false, json, to, yes } = flags;
+      const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
+      await requireConfirmation(parts, { question, yes: yes || dryRun });
+      const { partition, topic } = splitPartition(name)!;
+      const path = pathOf(topic, queue),
+        body = { ...to, partition: partition ?? undefined, dryRun };
+      const { changes } = await client.http<QueueChanges>(`POST ${path}/seek`, body);
+      const rows = changes.map((change) => ({ ...change, topic }));
+      printTable(parts, { changes }, { json, table: () => changesTable(rows, dryRun) });
+      if (!json && !dryRun) printOk(parts.output);
+    });
 }
 
 function deadLetterOffset(text: string): number {
@@ -210,8 +187,13 @@ function deadLettersCommand(parts: ShellParts): Command {
   }).argument("<topic>").argument("<queue>")
     .option("--from <id>", "start at this dead letter", deadLetterOffset)
     .option("--json", "print JSON, including a preview of each value")
-    .action((topic: string, queue: string, { from = 0, json }: { from?: number; json?: boolean }) =>
-      parts.withClient(async (client) => {
+    .clientAction(
+      async (
+        client,
+        topic: string,
+        queue: string,
+        { from = 0, json }: { from?: number; json?: boolean },
+      ) => {
         const page = await client.http<DeadLetterPage>(
           `GET ${pathOf(topic, queue)}/dead-letters?from=${from}`,
         );
@@ -219,14 +201,14 @@ function deadLettersCommand(parts: ShellParts): Command {
           { attempts, deadLetterOffset, offset, partition, reason, time },
         ) => [
           ...[deadLetterOffset, partition, offset, attempts].map(String),
-          time === null ? "-" : timeText(Date.parse(time)),
+          isoTimeText(time),
           reason,
         ]);
         const counts = ["id", "partition", "offset", "attempts"];
         const table = () => alignedTable([...counts, "time", "reason"], rows, { right: counts });
         printTable(parts, page, { json, table });
         if (page.next !== null) parts.warn(`For the next page, add --from ${Number(page.next)}`);
-      })
+      },
     );
 }
 
@@ -239,13 +221,8 @@ function redriveCommand(parts: ShellParts): Command {
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)
     .option("--json", "print JSON")
-    .action((
-      topic: string,
-      queue: string,
-      id: number | undefined,
-      { json }: { json?: boolean },
-    ) =>
-      parts.withClient(async (client) => {
+    .clientAction(
+      async (client, topic: string, queue: string, id: number | undefined, { json }: JsonFlag) => {
         const path = pathOf(topic, queue);
         const result = id === undefined
           ? await client.http<RedriveResult>(`POST ${path}/redrive`)
@@ -259,7 +236,7 @@ function redriveCommand(parts: ShellParts): Command {
         if (result.remaining > 0) {
           parts.warn("Run the command again after workers have reduced the backlog.");
         }
-      })
+      },
     );
 }
 
@@ -272,12 +249,10 @@ function deleteCommand(parts: ShellParts): Command {
     examples: ["queues delete mails senders", "queues delete mails senders --yes"],
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        const question = `Delete ${printableText(queue)} and its delivery state?`;
-        await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
-        await client.http(`DELETE ${pathOf(topic, queue)}`);
-        printOk(parts.output);
-      })
-    );
+    .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
+      const question = `Delete ${printableText(queue)} and its delivery state?`;
+      await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
+      await client.http(`DELETE ${pathOf(topic, queue)}`);
+      printOk(parts.output);
+    });
 }

@@ -62,7 +62,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   editor.on("history", (lines: string[]) => {
     // `readline` adds a password to the history like any other line, so remove it.
     if (session.isPromptingSecret) lines.shift();
-    trySaveHistory(path, lines);
+    if (path !== null) saveHistory(path, lines);
   });
   editor.on("SIGINT", () => {
     if (session.interrupt()) return;
@@ -71,16 +71,13 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     editor.write(null, { ctrl: true, name: "u" });
     editor.prompt();
   });
-  // Interrupt the running command on Ctrl-D or a closed terminal. Don't do this for a script, whose input is closed
-  // before its last command has run.
-  if (isInteractive) editor.on("close", () => session.interrupt());
-  if (isInteractive) await session.fetchCompletionNames();
   if (isInteractive) {
-    output.out(
-      `Connected to ${
-        targetName ?? client.address
-      }. Type help for a list of commands, Tab to complete, Ctrl-D to quit.\n`,
-    );
+    // Interrupt the running command on Ctrl-D or a closed terminal. Don't do this for a script, whose input is closed
+    // before its last command has run.
+    editor.on("close", () => session.interrupt());
+    await session.fetchCompletionNames();
+    const hint = "Type help for a list of commands, Tab to complete, Ctrl-D to quit.";
+    output.out(`Connected to ${targetName ?? client.address}. ${hint}\n`);
   }
   try {
     await session.run(editor);
@@ -89,15 +86,6 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     editor.close();
   }
   return session.hasFailed && !isInteractive ? EXIT.failure : EXIT.ok;
-}
-
-function trySaveHistory(path: string | null, lines: readonly string[]): void {
-  if (path === null) return;
-  try {
-    saveHistory(path, lines);
-  } catch {
-    // Without a writable home directory, the shell works but doesn't persist its history.
-  }
 }
 
 class ReplSession {
@@ -123,7 +111,9 @@ class ReplSession {
       standardInput: null,
       withClient: async (action) => void await withTopicHint(client, () => action(client)),
       interruptible: (action, options) => this.#interruptible(action, options),
-      confirm: isInteractive ? (question) => this.#confirm(question) : null,
+      confirm: isInteractive
+        ? (question) => this.#question(question + YES_OR_NO).then(isYes)
+        : null,
       promptSecret: isInteractive ? (question) => this.#promptSecret(question) : null,
       warn: (line) =>
         output.error(`${output.paintError("yellow", "NOTE")} ${printableText(line)}\n`),
@@ -152,8 +142,8 @@ class ReplSession {
   }
 
   complete(line: string): [string[], string] {
-    const known = { topics: this.#topics, nodes: this.#nodes, paths: pathsFrom };
-    return complete(line, this.#commands(), known);
+    const names = { topics: this.#topics, nodes: this.#nodes, paths: pathsFrom };
+    return complete(line, this.#commands(), names);
   }
 
   /** Aborts the running command. Returns whether there was one. */
@@ -177,20 +167,13 @@ class ReplSession {
   }
 
   async #handleLine(line: string): Promise<void> {
-    const split = splitWords(line);
-    if (!split.ok) return this.#printError(split.problem);
-    const [name, ...words] = split.words;
-    if (name === undefined) return;
     try {
-      const commands = this.#commands();
-      const command = requireCommand(commands, name);
-      await rootOf(commands).parseAsync(
-        [
-          command.name(),
-          ...withEndOfOptions(command, { words, isQuoted: split.isQuoted.slice(1) }),
-        ],
-        { from: "user" },
-      );
+      const { words: [name, ...words], isQuoted: [, ...isQuoted] } = splitWords(line);
+      if (name === undefined) return;
+      const command = requireCommand(this.#commands(), name);
+      const root = new Command(UNTYPED_ROOT).exitOverride().helpCommand(false).addCommand(command);
+      const args = withEndOfOptions(command, { words, isQuoted });
+      await root.parseAsync([command.name(), ...args], { from: "user" });
       this.#cacheTopic(command, words[0]);
     } catch (error) {
       // Stop if the output is closed. Otherwise later commands would consume messages and discard them.
@@ -243,13 +226,9 @@ class ReplSession {
     const write = editor._writeToOutput;
     this.isPromptingSecret = true;
     try {
-      return await this.#interruptible((signal) =>
-        new Promise((resolve) => {
-          signal.addEventListener("abort", () => resolve(""));
-          editor.question(question, { signal }, resolve);
-          editor._writeToOutput = () => {};
-        })
-      );
+      const password = this.#question(question);
+      editor._writeToOutput = () => {};
+      return await password;
     } finally {
       editor._writeToOutput = write;
       this.isPromptingSecret = false;
@@ -257,16 +236,12 @@ class ReplSession {
     }
   }
 
-  /** Prompts for confirmation, and reads the reply from the next line. Ctrl-C means no. */
-  #confirm(question: string): Promise<boolean> {
+  /** Prints a prompt, and returns the next line. Returns an empty string on Ctrl-C. */
+  #question(prompt: string): Promise<string> {
     return this.#interruptible((signal) =>
       new Promise((resolve) => {
-        signal.addEventListener("abort", () => resolve(false));
-        this.#editor!.question(
-          `${question}${YES_OR_NO}`,
-          { signal },
-          (answer) => resolve(isYes(answer)),
-        );
+        signal.addEventListener("abort", () => resolve(""));
+        this.#editor!.question(prompt, { signal }, resolve);
       })
     );
   }
@@ -275,12 +250,6 @@ class ReplSession {
     this.hasFailed = true;
     this.#output.error(`${this.#output.paintError("red", "ERR")} ${text}\n`);
   }
-}
-
-function rootOf(commands: readonly Command[]): Command {
-  const root = new Command(UNTYPED_ROOT).exitOverride().helpCommand(false);
-  for (const command of commands) root.addCommand(command);
-  return root;
 }
 
 /** Inserts `--` before the first quoted word that starts with a dash, so that a message isn't parsed as flags. */

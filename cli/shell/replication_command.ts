@@ -23,8 +23,8 @@ export function replicationCommand(parts: ShellParts): Command {
     .argument("[factor]", "new replication factor", integerBetween(1, REPLICATION_FACTOR_MAX))
     .option("--json", "print JSON")
     .option("-y, --yes", "don't prompt before lowering the factor")
-    .action((topic: string, factor: number | undefined, _: unknown, command: Command) =>
-      parts.withClient(async (client) => {
+    .clientAction(
+      async (client, topic: string, factor: number | undefined, _: unknown, command: Command) => {
         // The parent command `topics` also has --json, and parses it first.
         const flags = command.optsWithGlobals<{ json?: boolean; yes?: boolean }>();
         const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
@@ -34,18 +34,14 @@ export function replicationCommand(parts: ShellParts): Command {
             `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
             `to ${factor} and delete the excess replicas?`;
           const yes = flags.yes || factor >= now.replicationFactor;
-          await requireConfirmation(parts, {
-            question,
-            cancelMessage: "Nothing was changed.",
-            yes,
-          });
+          await requireConfirmation(parts, { question, yes });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
           now = await client.http<Replication>(`GET ${path}`);
         }
         if (flags.json) parts.output.out(`${printableJson(now)}\n`);
         else if (factor === undefined) parts.output.out(`${replicationText(now)}\n`);
         else printOk(parts.output, ` ${replicationText(now)}`);
-      })
+      },
     );
 }
 

@@ -12,5 +12,5 @@ import { alignedTable } from "./cluster_view.ts";
 export function settingsTable(): string[] {
   const rows = Object.values<Setting>(TOPIC_SETTINGS)
     .map((setting) => [setting.name, defaultTextOf(setting) ?? "-", setting.description]);
-  return alignedTable(["setting", "default", "description"], rows, { right: [] });
+  return alignedTable(["setting", "default", "description"], rows);
 }

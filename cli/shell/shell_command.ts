@@ -66,12 +66,12 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     .addHelpText("after", SHELL_HELP);
   addAccessOptions(shell)
     .option("--data-dir <path>", "connect to a local node as superuser");
-  let known: Access | null = null;
+  let cached: Access | null = null;
   const access = () => {
     const flags = shell.opts<ShellFlags>();
     // Cache the credentials to prompt only once. Don't cache the owner token, which changes at each restart.
-    if (known === null || flags.dataDir) known = accessOf(flags, passwordPrompt(output));
-    return known;
+    if (cached === null || flags.dataDir) cached = accessOf(flags, passwordPrompt(output));
+    return cached;
   };
   const withClient: ShellParts["withClient"] = async (action, { connectUntilMs } = NO_RETRY) => {
     const client = await connect(shell.opts<ShellFlags>(), { access, connectUntilMs });

@@ -1,5 +1,5 @@
 /**
- * Formats messages and JSON for display on a terminal.
+ * Formats messages, JSON and lists of numbers for display on a terminal.
  *
  * @module
  */
@@ -59,4 +59,15 @@ export function showJson(value: unknown, paint: Paint): string {
     /^( *)("(?:[^"\\]|\\.)*")(?=:)/gm,
     (_, indent, key) => indent + paint("cyan", key),
   );
+}
+
+/** Groups sorted numbers into inclusive ranges of consecutive numbers. */
+export function consecutiveRanges(numbers: readonly number[]): { first: number; last: number }[] {
+  const ranges: { first: number; last: number }[] = [];
+  for (const number of numbers) {
+    const range = ranges.at(-1);
+    if (range?.last === number - 1) range.last = number;
+    else ranges.push({ first: number, last: number });
+  }
+  return ranges;
 }

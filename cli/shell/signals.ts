@@ -5,6 +5,7 @@
  */
 
 import type { Interruptible } from "./parts.ts";
+import { untilAborted } from "../../world/mod.ts";
 
 const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
 
@@ -46,15 +47,8 @@ async function onTyped(key: string, onKey: () => void): Promise<void> {
 }
 
 /** Waits for `delayMs`, or until the signal aborts. */
-export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = () => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, delayMs);
-    signal.addEventListener("abort", end);
-    if (signal.aborted) end();
-  });
+export async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>(), timer = setTimeout(resolve, delayMs);
+  await untilAborted([signal], promise);
+  clearTimeout(timer);
 }

@@ -5,20 +5,20 @@
  */
 
 import type { Command } from "commander";
-import type { Transaction, TransactionList } from "../../server/protocols/http/api.ts";
+import type { TransactionList } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
-import { alignedTable, counted, grouped } from "./cluster_view.ts";
+import { alignedTable, NONE } from "./cluster_view.ts";
 import {
+  type JsonFlag,
   printOk,
   printTable,
   requireConfirmation,
   shellCommand,
   type ShellParts,
+  type YesFlag,
 } from "./parts.ts";
-
-/** Placeholder for an unknown value. */
-const NONE = "-";
+import { counted, grouped } from "../../world/units.ts";
 
 /** Creates the `transactions` command and its subcommand. */
 export function transactionsCommand(parts: ShellParts): Command {
@@ -29,12 +29,10 @@ export function transactionsCommand(parts: ShellParts): Command {
       'transaction. "unstable" is the number of messages from that offset on.',
     examples: ["transactions", "transactions --json"],
   }).option("--json", "print JSON with more details")
-    .action(({ json }: { json?: boolean }) =>
-      parts.withClient(async (client) => {
-        const list = await client.http<TransactionList>("GET /v1/transactions");
-        printTable(parts, list, { json, table: transactionsTable });
-      })
-    )
+    .clientAction(async (client, { json }: JsonFlag) => {
+      const list = await client.http<TransactionList>("GET /v1/transactions");
+      printTable(parts, list, { json, table: transactionsTable });
+    })
     .addCommand(abortCommand(parts));
 }
 
@@ -65,26 +63,19 @@ function abortCommand(parts: ShellParts): Command {
     examples: ["transactions abort billing-1", "transactions abort 4711 --yes"],
   }).argument("<id>", "transactional id or producer id")
     .option("-y, --yes", "don't prompt for confirmation")
-    .action((name: string, { yes }: { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
-        const found = transactions.find(({ id, producerId }) => [id, producerId].includes(name));
-        if (found === undefined) {
-          throw new FailureError(
-            `${printableText(name)} has no open transaction. See ${parts.prefix}transactions`,
-          );
-        }
-        const question = questionOf(found);
-        await requireConfirmation(parts, { question, cancelMessage: "Nothing was aborted.", yes });
-        await client.http(`DELETE /v1/transactions/${found.producerId}`);
-        printOk(parts.output);
-      })
-    );
-}
-
-function questionOf({ id, openMs, producerId }: Transaction): string {
-  const age = counted(Math.round(openMs / 1000), "second");
-  return printableText(
-    `Abort the transaction of ${id ?? producerId}, which has been open for ${age}?`,
-  );
+    .clientAction(async (client, name: string, { yes }: YesFlag) => {
+      const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
+      const found = transactions.find(({ id, producerId }) => [id, producerId].includes(name));
+      if (found === undefined) {
+        throw new FailureError(
+          `${printableText(name)} has no open transaction. See ${parts.prefix}transactions`,
+        );
+      }
+      const age = counted(Math.round(found.openMs / 1000), "second");
+      const owner = printableText(found.id ?? found.producerId);
+      const question = `Abort the transaction of ${owner}, which has been open for ${age}?`;
+      await requireConfirmation(parts, { question, cancelMessage: "Nothing was aborted.", yes });
+      await client.http(`DELETE /v1/transactions/${found.producerId}`);
+      printOk(parts.output);
+    });
 }

@@ -5,19 +5,21 @@
  */
 
 import { type Command, InvalidArgumentError } from "commander";
-import type { WalrusClient } from "../../client/mod.ts";
 import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
-import { FailureError, integerBetween, nearest, systemReason, UsageError } from "../common/mod.ts";
-import { alignedTable, counted } from "./cluster_view.ts";
+import { FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
+import { alignedTable, NONE } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
+  type JsonFlag,
   printOk,
   printTable,
   requireConfirmation,
+  type ShellCommand,
   shellCommand,
   type ShellParts,
   unknownCommandError,
+  type YesFlag,
 } from "./parts.ts";
 import {
   ANONYMOUS,
@@ -26,6 +28,8 @@ import {
   RESOURCES,
   USER_NAME_RULE,
 } from "../../server/common/acls.ts";
+import { counted } from "../../world/units.ts";
+import { openFile } from "./put_source.ts";
 
 /** The flag value that removes a quota limit. */
 const NO_LIMIT = "none";
@@ -33,7 +37,6 @@ const NO_LIMIT = "none";
 const ACL_WORDS_MAX = 3;
 /** Maximum length of a password line. */
 const PASSWORD_BYTES_MAX = 1024;
-const NOTHING = "-";
 
 interface PasswordFlags {
   file?: string;
@@ -73,7 +76,7 @@ function usersCommand(parts: ShellParts): Command {
     quotaCommand(parts),
   ];
   for (const command of commands) users.addCommand(command);
-  return users.action(async (word: string | undefined, _words, { json }: { json?: boolean }) => {
+  return users.action(async (word: string | undefined, _words, { json }: JsonFlag) => {
     if (word !== undefined && word !== "list") {
       throw unknownCommandError(word, { commands, helpHint: `${parts.prefix}users --help` });
     }
@@ -88,18 +91,18 @@ function usersCommand(parts: ShellParts): Command {
 }
 
 /** Returns the table of users, with one row per resource on which a user has ACLs. */
-export function usersTable(users: readonly User[]): string[] {
-  const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NOTHING);
+function usersTable(users: readonly User[]): string[] {
+  const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NONE);
   const rows = users.flatMap(({ canLogIn, name, quota, acls }) => {
     const userCells = [name, canLogIn ? "yes" : "no", ...hasQuotas ? [limitsOf(quota)] : []];
     const allowed = aclsByResource(acls);
-    return (allowed.length === 0 ? [NOTHING] : allowed).map((
+    return (allowed.length === 0 ? [NONE] : allowed).map((
       text,
       i,
     ) => [...i === 0 ? userCells : userCells.map(() => ""), text]);
   });
   const head = ["user", "can log in", ...hasQuotas ? ["quota"] : [], "ACLs"];
-  return alignedTable(head, rows, { right: [] });
+  return alignedTable(head, rows);
 }
 
 /** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
@@ -119,7 +122,7 @@ function limitsOf(quota: Quota): string {
     partitions !== null && counted(partitions, "partition"),
     groupBytes !== null && `${groupBytes} B of group state`,
   ].filter((text) => text !== false);
-  return limits.join(", ") || NOTHING;
+  return limits.join(", ") || NONE;
 }
 
 function addCommand(parts: ShellParts): Command {
@@ -129,31 +132,30 @@ function addCommand(parts: ShellParts): Command {
     note: PASSWORD_NOTE,
     examples: ["users add alice", "users add billing --file billing.password"],
   })).option("-y, --yes", "don't prompt for confirmation")
-    .action((name: string, flags: PasswordFlags & { yes?: boolean }) =>
-      parts.withClient(async (client) => {
-        const known = await listOf(client, "users");
-        if (known.some((user) => user.name === name && user.canLogIn)) {
-          throw new FailureError(
-            `User ${name} already exists. To change the password, run: ${parts.prefix}users password ${name}`,
-          );
-        }
-        const isFirst = !known.some(({ canLogIn }) => canLogIn);
-        if (isFirst) {
-          await confirmFirstUser(client, name, { known, parts, isConfirmed: flags.yes === true });
-        }
-        const password = await newPassword(name, flags, parts);
-        const headers = { "if-none-match": "*" };
-        await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
-        const hasAcls = known.some((user) => user.name === name && user.acls.length > 0);
-        const next = isFirst
-          ? `To make it a superuser, run: ${ownerGrant(parts)} ${name} alter cluster`
-          : `To grant access, run: ${parts.prefix}grant ${name} read,write topic <name>`;
-        printOk(
-          parts.output,
-          hasAcls ? "" : ` ${name} has no ACLs yet. ${next}`,
+    .clientAction(async (client, name: string, flags: PasswordFlags & YesFlag) => {
+      const users = await listOf(client, "users");
+      if (users.some((user) => user.name === name && user.canLogIn)) {
+        throw new FailureError(
+          `User ${name} already exists. To change the password, run: ${parts.prefix}users password ${name}`,
         );
-      })
-    );
+      }
+      const isFirst = !users.some(({ canLogIn }) => canLogIn);
+      if (isFirst && !(await client.http<Session>("GET /v1/session")).mustLogIn) {
+        parts.warn(firstUserWarning(name, { users, parts }));
+        await requireConfirmation(parts, { question: `Add ${name} now?`, yes: flags.yes });
+      }
+      const password = await newPassword(name, flags, parts);
+      const headers = { "if-none-match": "*" };
+      await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
+      const hasAcls = users.some((user) => user.name === name && user.acls.length > 0);
+      const next = isFirst
+        ? `To make it a superuser, run: ${ownerGrant(parts)} ${name} alter cluster`
+        : `To grant access, run: ${parts.prefix}grant ${name} read,write topic <name>`;
+      printOk(
+        parts.output,
+        hasAcls ? "" : ` ${name} has no ACLs yet. ${next}`,
+      );
+    });
 }
 
 /** Returns the `grant` command with `--data-dir`. Until a superuser exists, only the owner token can grant ACLs. */
@@ -161,32 +163,18 @@ function ownerGrant({ prefix }: ShellParts): string {
   return `${prefix === "" ? "" : `${prefix}--data-dir <path> `}grant`;
 }
 
-/** Warns that the first user revokes the access of unauthenticated clients. @throws {FailureError} if declined. */
-async function confirmFirstUser(
-  client: WalrusClient,
+/** Returns the warning that the first user revokes the access of unauthenticated clients. */
+function firstUserWarning(
   name: string,
-  { isConfirmed, known, parts }: {
-    isConfirmed: boolean;
-    known: readonly User[];
-    parts: ShellParts;
-  },
-): Promise<void> {
-  if ((await client.http<Session>("GET /v1/session")).mustLogIn) return;
-  const left = aclsByResource(known.find((user) => user.name === ANONYMOUS)?.acls ?? []);
+  { users, parts }: { users: readonly User[]; parts: ShellParts },
+): string {
+  const left = aclsByResource(users.find((user) => user.name === ANONYMOUS)?.acls ?? []);
   const grant = `${ownerGrant(parts)} ${ANONYMOUS}`;
-  parts.warn(
-    `${name} will be the first user. Unauthenticated clients will then ` +
-      (left.length === 0
-        ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
-          `and ${grant} read group '*'`
-        : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`),
-  );
-  const question = `Add ${name} now?`;
-  await requireConfirmation(parts, {
-    question,
-    cancelMessage: "Nothing was changed.",
-    yes: isConfirmed,
-  });
+  return `${name} will be the first user. Unauthenticated clients will then ` +
+    (left.length === 0
+      ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
+        `and ${grant} read group '*'`
+      : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`);
 }
 
 function removeCommand(parts: ShellParts): Command {
@@ -195,15 +183,13 @@ function removeCommand(parts: ShellParts): Command {
     summary: "Remove a user and its ACLs, and close its sessions.",
     examples: ["users remove alice", "users"],
   }).argument("<user>", "", userName)
-    .action((name: string) =>
-      parts.withClient(async (client) => {
-        const known = await listOf(client, "users");
-        requireUser(name, known);
-        await client.http(`DELETE ${pathOf(name)}`);
-        warnIfLastSuperuser(known.filter((user) => user.name !== name), parts);
-        printOk(parts.output);
-      })
-    );
+    .clientAction(async (client, name: string) => {
+      const users = await listOf(client, "users");
+      requireUser(name, users);
+      await client.http(`DELETE ${pathOf(name)}`);
+      warnIfLastSuperuser(users.filter((user) => user.name !== name), parts);
+      printOk(parts.output);
+    });
 }
 
 function passwordCommand(parts: ShellParts): Command {
@@ -212,19 +198,16 @@ function passwordCommand(parts: ShellParts): Command {
     summary: "Change a user's password, and close its sessions.",
     note: PASSWORD_NOTE,
     examples: ["users password alice", "users password billing --file billing.password"],
-  })).action((name: string, flags: PasswordFlags) =>
-    parts.withClient(async (client) => {
-      requireUser(name, await listOf(client, "users"));
-      const password = await newPassword(name, flags, parts);
-      await client.http(`PUT ${pathOf(name)}`, { password });
-      printOk(parts.output);
-    })
-  );
+  })).clientAction(async (client, name: string, flags: PasswordFlags) => {
+    requireUser(name, await listOf(client, "users"));
+    const password = await newPassword(name, flags, parts);
+    await client.http(`PUT ${pathOf(name)}`, { password });
+    printOk(parts.output);
+  });
 }
 
 function quotaCommand(parts: ShellParts): Command {
-  const limit = (text: string): Limit =>
-    text === NO_LIMIT ? text : integerBetween(1, Number.MAX_SAFE_INTEGER)(text);
+  const limit = (text: string): Limit => text === NO_LIMIT ? text : positiveInteger(text);
   const changed = (before: number | null, flag: Limit | undefined) =>
     flag === NO_LIMIT ? null : flag ?? before;
   return shellCommand(parts, {
@@ -241,25 +224,23 @@ function quotaCommand(parts: ShellParts): Command {
     .option("--connections <n>", "concurrent connections", limit)
     .option("--partitions <n>", "total partitions in topics that the user creates", limit)
     .option("--group-bytes <bytes>", "memory for the user's groups and offsets", limit)
-    .action((name: string, flags: QuotaFlags) =>
-      parts.withClient(async (client) => {
-        if (Object.keys(flags).length === 0) {
-          throw new UsageError(
-            "Specify at least one of --in, --out, --connections, --partitions and --group-bytes.",
-          );
-        }
-        const { quota: before } = requireUser(name, await listOf(client, "users"));
-        const quota: Quota = {
-          inBytesPerSecond: changed(before.inBytesPerSecond, flags.in),
-          outBytesPerSecond: changed(before.outBytesPerSecond, flags.out),
-          connections: changed(before.connections, flags.connections),
-          partitions: changed(before.partitions, flags.partitions),
-          groupBytes: changed(before.groupBytes, flags.groupBytes),
-        };
-        await client.http(`PUT ${pathOf(name)}`, { quota });
-        printOk(parts.output);
-      })
-    );
+    .clientAction(async (client, name: string, flags: QuotaFlags) => {
+      if (Object.keys(flags).length === 0) {
+        throw new UsageError(
+          "Specify at least one of --in, --out, --connections, --partitions and --group-bytes.",
+        );
+      }
+      const { quota: before } = requireUser(name, await listOf(client, "users"));
+      const quota: Quota = {
+        inBytesPerSecond: changed(before.inBytesPerSecond, flags.in),
+        outBytesPerSecond: changed(before.outBytesPerSecond, flags.out),
+        connections: changed(before.connections, flags.connections),
+        partitions: changed(before.partitions, flags.partitions),
+        groupBytes: changed(before.groupBytes, flags.groupBytes),
+      };
+      await client.http(`PUT ${pathOf(name)}`, { quota });
+      printOk(parts.output);
+    });
 }
 
 function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
@@ -281,13 +262,18 @@ function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
     .action((user: string, words: string[]) => {
       const acls = parseAcls(words);
       return parts.withClient(async (client) => {
-        const known = await listOf(client, "users");
-        if (isGrant) warnIfUnknownUser(user, { known, parts });
-        else requireAcls(acls, requireUser(user, known), parts);
+        const users = await listOf(client, "users");
+        if (!isGrant) requireAcls(acls, requireUser(user, users), parts);
+        else if (user !== ANONYMOUS && !users.some(({ name }) => name === user)) {
+          // Granting ACLs in advance is allowed, but a typo is more likely.
+          parts.warn(
+            `User ${user} doesn't exist yet.${hintFor(user, users.map(({ name }) => name))}`,
+          );
+        }
         const change = isGrant ? { add: acls } : { remove: acls };
         await client.http(`POST ${pathOf(user)}/acls`, change);
         if (!isGrant && acls.some(isSuperuserAcl)) {
-          warnIfLastSuperuser(known.filter(({ name }) => name !== user), parts);
+          warnIfLastSuperuser(users.filter(({ name }) => name !== user), parts);
         }
         printOk(parts.output);
       });
@@ -315,21 +301,11 @@ function parseAcls(words: readonly string[]): AclBinding[] {
   ));
 }
 
-function oneOf<Word extends string>(known: readonly Word[], word: string, what: string): Word {
-  const found = known.find((each) => each === word);
+function oneOf<Word extends string>(choices: readonly Word[], word: string, what: string): Word {
+  const found = choices.find((each) => each === word);
   if (found !== undefined) return found;
-  const near = nearest(word, known);
-  const hint = near === undefined ? "" : ` Did you mean ${near}?`;
-  throw new UsageError(`Unknown ${what} ${word}: expected one of ${known.join(", ")}.${hint}`);
-}
-
-/** Warns if the user doesn't exist. Granting ACLs in advance is allowed, but a typo is more likely. */
-function warnIfUnknownUser(
-  name: string,
-  { known, parts }: { known: readonly User[]; parts: ShellParts },
-): void {
-  if (name === ANONYMOUS || known.some((user) => user.name === name)) return;
-  parts.warn(`User ${name} doesn't exist yet.${hintFor(name, known)}`);
+  const expected = `expected one of ${choices.join(", ")}.`;
+  throw new UsageError(`Unknown ${what} ${word}: ${expected}${hintFor(word, choices)}`);
 }
 
 /** Returns whether the ACL makes its user a superuser. */
@@ -366,20 +342,20 @@ function pathOf(user: string): `/v1/users/${string}` {
 
 /** Returns the named user. @throws {FailureError} with a suggestion if it doesn't exist. */
 function requireUser(name: string, users: readonly User[]): User {
-  const known = users.find((user) => user.name === name);
-  if (known !== undefined) return known;
-  throw new FailureError(`Unknown user ${name}.${hintFor(name, users)}`);
+  const found = users.find((user) => user.name === name);
+  if (found !== undefined) return found;
+  throw new FailureError(`Unknown user ${name}.${hintFor(name, users.map((user) => user.name))}`);
 }
 
-function hintFor(name: string, users: readonly User[]): string {
-  const near = nearest(name, users.map((user) => user.name));
+function hintFor(word: string, choices: readonly string[]): string {
+  const near = nearest(word, choices);
   return near === undefined ? "" : ` Did you mean ${near}?`;
 }
 
 const PASSWORD_NOTE =
   "Prompts for the password, or reads it from standard input if that is redirected.";
 
-function withPassword(command: Command): Command {
+function withPassword(command: ShellCommand): ShellCommand {
   return command.argument("<user>", "", userName)
     .option("--file <path>", "read the password from the first line of a file");
 }
@@ -399,14 +375,6 @@ async function newPassword(
   }
   if (standardInput === null) throw new UsageError("Specify the password with --file <path>.");
   return await firstLineOf(standardInput(), "standard input");
-}
-
-async function openFile(path: string): Promise<AsyncIterable<Uint8Array>> {
-  try {
-    return (await Deno.open(path)).readable;
-  } catch (error) {
-    throw new FailureError(`Can't read ${path}: ${systemReason(error)}.`);
-  }
 }
 
 async function firstLineOf(source: AsyncIterable<Uint8Array>, label: string): Promise<string> {

@@ -4,28 +4,25 @@
  * @module
  */
 
-/** The words of a line and whether each was quoted, or a syntax error. */
-export type Words =
-  | { ok: true; words: string[]; isQuoted: boolean[] }
-  | { ok: false; problem: string };
+import { UsageError } from "../common/mod.ts";
 
 const ESCAPES: Record<string, string> = { n: "\n", r: "\r", t: "\t", "0": "\0" };
 
 /**
  * Splits at whitespace, except within `"…"` and `'…'`. Double quotes support the escapes `\n`, `\r`, `\t`, `\0`, `\"`
  * and `\\`. A JSON object or array at the start of a word is preserved verbatim.
+ *
+ * @throws {UsageError} if a quote is not closed.
  */
-export function splitWords(line: string): Words {
+export function splitWords(line: string): { words: string[]; isQuoted: boolean[] } {
   const words: string[] = [];
   const isQuoted: boolean[] = [];
   let at = 0;
   while (true) {
     while (at < line.length && /\s/.test(line[at]!)) at++;
-    if (at === line.length) return { ok: true, words, isQuoted };
+    if (at === line.length) return { words, isQuoted };
     const word = readWord(line, at);
-    if (word === null) {
-      return { ok: false, problem: `Unterminated quote at column ${at + 1}.` };
-    }
+    if (word === null) throw new UsageError(`Unterminated quote at column ${at + 1}.`);
     words.push(word.text);
     isQuoted.push(line[at] === '"' || line[at] === "'");
     at = word.end;

@@ -1,10 +1,9 @@
-import { deepStrictEqual, strictEqual } from "node:assert/strict";
+import { deepStrictEqual, throws } from "node:assert/strict";
 import fc from "fast-check";
 import { splitWords } from "./words.ts";
 
 function words(line: string): string[] {
-  const split = splitWords(line);
-  return split.ok ? split.words : [split.problem];
+  return splitWords(line).words;
 }
 
 Deno.test("splitWords() splits at white space, except inside quotes", () => {
@@ -21,7 +20,7 @@ Deno.test("splitWords() reads escapes within double quotes only", () => {
 });
 
 Deno.test("splitWords() reports an unterminated quote", () => {
-  strictEqual(words(`put "x`)[0], "Unterminated quote at column 5.");
+  throws(() => words(`put "x`), { message: "Unterminated quote at column 5." });
 });
 
 Deno.test("splitWords() returns quoted words unchanged", () => {

@@ -9,7 +9,12 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type NodeMetrics, WalrusClient } from "../../client/mod.ts";
 import { readLines } from "../../world/mod.ts";
-import { type Access, FailureError, hasOwnerSocket, ownerAccessOf } from "../../cli/common/mod.ts";
+import {
+  type Access,
+  FailureError,
+  OWNER_SOCKET_NAME,
+  ownerAccessOf,
+} from "../../cli/common/mod.ts";
 
 /** Options of {@link LocalNode}. */
 export interface LocalNodeOptions {
@@ -206,7 +211,7 @@ export class LocalNode {
 /** Returns owner credentials, which work even if users exist. A node with a full disk starts without a token. */
 function ownerOf(dataDir: string): Access | null {
   // Benchmarks also start older versions, which have no socket.
-  if (!hasOwnerSocket(dataDir)) return null;
+  if (!existsSync(resolve(dataDir, OWNER_SOCKET_NAME))) return null;
   try {
     const access = ownerAccessOf(dataDir);
     return access.password === "" ? null : access;
