@@ -33,10 +33,10 @@ export async function loadConsole(): Promise<ConsoleFiles> {
 }
 
 /** Returns the latest modification time of any file under a directory. */
-async function newestMs(folder: string): Promise<number> {
+async function newestMs(directory: string): Promise<number> {
   let newest = 0;
-  for await (const { isDirectory, name } of Deno.readDir(folder)) {
-    const path = `${folder}/${name}`;
+  for await (const { isDirectory, name } of Deno.readDir(directory)) {
+    const path = `${directory}/${name}`;
     const ms = isDirectory ? await newestMs(path) : (await Deno.stat(path)).mtime!.getTime();
     newest = Math.max(newest, ms);
   }
@@ -56,7 +56,7 @@ async function builtMs(): Promise<number> {
 async function build(): Promise<void> {
   await Deno.mkdir(`${OUTPUT}/..`, { recursive: true });
   // Build in a temporary directory, because several nodes may build concurrently.
-  const folder = await Deno.makeTempDir({ dir: `${OUTPUT}/..`, prefix: "console-" });
+  const directory = await Deno.makeTempDir({ dir: `${OUTPUT}/..`, prefix: "console-" });
   try {
     const { stderr, success } = await new Deno.Command(Deno.execPath(), {
       args: [
@@ -66,7 +66,7 @@ async function build(): Promise<void> {
         "--platform=browser",
         "--minify",
         "--outdir",
-        folder,
+        directory,
         ENTRY,
       ],
       cwd: CONSOLE,
@@ -75,11 +75,11 @@ async function build(): Promise<void> {
     if (!success) {
       throw new Error(`Failed to build the console: ${new TextDecoder().decode(stderr).trim()}`);
     }
-    for (const name of PLAIN) await Deno.copyFile(`${CONSOLE}/${name}`, `${folder}/${name}`);
+    for (const name of PLAIN) await Deno.copyFile(`${CONSOLE}/${name}`, `${directory}/${name}`);
     await Deno.mkdir(OUTPUT, { recursive: true });
-    for (const name of NAMES) await Deno.rename(`${folder}/${name}`, `${OUTPUT}/${name}`);
+    for (const name of NAMES) await Deno.rename(`${directory}/${name}`, `${OUTPUT}/${name}`);
   } finally {
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   }
 }
 

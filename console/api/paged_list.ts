@@ -109,7 +109,7 @@ export class PagedList<Page extends ListPage, Item> {
     const path = apiPath([this.#source.path], {
       limit: this.#order === null ? PAGE_ITEMS : PAGE_ITEMS_MAX,
       after,
-      search: this.#search === "" ? undefined : this.#search,
+      search: this.#search,
     });
     try {
       const page = await request<Page>(path, signal && { signal });

@@ -4,6 +4,8 @@
  * @module
  */
 
+import { errorMessage } from "../../world/printable.ts";
+
 /** A failed request. The message is suitable for display. */
 export class RequestError extends Error {
   override readonly name = "RequestError";
@@ -25,7 +27,7 @@ export interface RequestOptions {
   signal?: AbortSignal;
 }
 
-/** Query parameters. `undefined` values are omitted, and an array repeats its parameter. */
+/** Query parameters. Empty and `undefined` values are omitted, and an array repeats its parameter. */
 export type Query = Record<string, string | number | readonly string[] | undefined>;
 
 /**
@@ -33,13 +35,18 @@ export type Query = Record<string, string | number | readonly string[] | undefin
  * page, because a proxy may serve the console under a path prefix.
  */
 export function apiPath(parts: readonly string[], query: Query = {}): string {
+  return `v1/${encodePath(parts, query)}`;
+}
+
+/** Joins escaped path segments and a query string. */
+export function encodePath(parts: readonly string[], query: Query): string {
   const search = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) {
-    if (value === undefined) continue;
+    if (value === undefined || value === "") continue;
     for (const each of typeof value === "object" ? value : [value]) search.append(name, `${each}`);
   }
   const text = search.toString();
-  return `v1/${parts.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
+  return `${parts.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
 }
 
 /** Sends a request and returns the parsed JSON response. @throws {RequestError} */
@@ -80,5 +87,5 @@ function parseJson(text: string): unknown {
 /** Converts any thrown value to a {@link RequestError}. */
 export function asRequestError(error: unknown): RequestError {
   if (error instanceof RequestError) return error;
-  return new RequestError(0, "unknown", error instanceof Error ? error.message : `${error}`);
+  return new RequestError(0, "unknown", errorMessage(error));
 }

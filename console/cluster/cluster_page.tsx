@@ -9,7 +9,7 @@ import type { JSX } from "preact";
 import { useContext } from "preact/hooks";
 import { type Cluster, type ClusterProblem, HistoryContext, type Polled } from "../api/mod.ts";
 import {
-  bytes,
+  bytesText,
   Chart,
   count,
   counted,
@@ -55,7 +55,7 @@ function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
         />
         <Chart
           label="Bytes per second"
-          format={bytes}
+          format={bytesText}
           lines={nodeLines(history, nodes, { of: "bytes", as: "rates" })}
         />
         <Chart

@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import type { Node } from "../api/mod.ts";
-import { bytes, type Column, count, Table } from "../ui/mod.ts";
+import { bytesText, type Column, count, Table } from "../ui/mod.ts";
 import { nodeColour } from "./cluster_history.ts";
 
 /** Shows one row per node, with its status and load. */
@@ -27,7 +27,7 @@ const COLUMNS: readonly Column<Node>[] = [
   ["State", (node) => <State node={node} />],
   ["Leaders", ({ leaderCount }) => count(leaderCount), "number"],
   ["Replicas", ({ replicaCount }) => count(replicaCount), "number"],
-  ["Size", ({ storedBytes }) => storedBytes === null ? "–" : bytes(storedBytes), "number"],
+  ["Size", ({ storedBytes }) => storedBytes === null ? "–" : bytesText(storedBytes), "number"],
   ["Replication lag", ({ replicationLag }) => count(replicationLag), "number"],
   ["Clients", ({ connections }) => count(connections), "number"],
   ["Version", ({ version }) => version ?? "–", "quiet"],

@@ -88,8 +88,6 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
 function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[] {
   const lagMax = Math.max(1, ...offsets.map(({ lag }) => lag ?? 0));
   const clients = new Map(members.map(({ client, id }) => [id, client]));
-  const now = new Date();
-  const since = (time: string | null) => time === null ? "" : ago(new Date(time), now);
   const linkOf = ({ committed, partition, topic }: GroupOffset) =>
     linkTo(["topics", topic], { partition, from: committed ?? "oldest" });
   return [
@@ -102,7 +100,7 @@ function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[
       "Consumer",
       ({ member }) => member === null ? <span class="quiet">none</span> : clients.get(member),
     ],
-    ["Last commit", ({ committedTime }) => since(committedTime), "quiet"],
+    ["Last commit", ({ committedTime }) => ago(committedTime), "quiet"],
   ];
 }
 

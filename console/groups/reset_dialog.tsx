@@ -6,18 +6,17 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, type GroupChanges, type GroupDetails, request } from "../api/mod.ts";
+import type { GroupChanges, GroupDetails } from "../api/mod.ts";
 import {
   type Column,
   count,
   counted,
-  Dialog,
   Field,
   Notice,
+  RequestDialog,
   Select,
   Table,
-  useDryRun,
-  usePosition,
+  useOffsetReset,
 } from "../ui/mod.ts";
 
 /** Previews an offset reset with a dry run, and applies it on confirmation. */
@@ -26,28 +25,23 @@ export function ResetDialog(
 ): JSX.Element {
   const topics = [...new Set(group.offsets.map(({ topic }) => topic))];
   const [topic, setTopic] = useState(topics[0] ?? "");
-  const [partition, setPartition] = useState("");
-  const { fields, position } = usePosition("Reset to", ["first", "end"]);
-  const partitions = group.offsets.filter((position) => position.topic === topic);
-  const reset = position === null ? null : {
+  const path = ["groups", group.name, "reset"];
+  const { body, fields, preview } = useOffsetReset<GroupChanges>({
+    label: "Reset to",
+    ends: ["first", "end"],
+    path,
     topic,
-    ...(partition !== "" && { partition: Number(partition) }),
-    ...position,
-  };
-  const path = apiPath(["groups", group.name, "reset"]);
-  const preview = useDryRun<GroupChanges>(path, reset);
+    partitions: group.offsets.filter((position) => position.topic === topic),
+  });
   const hasMembers = group.memberCount > 0;
-  const submit = async () => {
-    await request(path, { method: "POST", body: reset });
-    onClose();
-  };
   return (
-    <Dialog
+    <RequestDialog
       title={`Reset offsets of ${group.name}`}
       action="Reset offsets"
       isDisabled={hasMembers || preview.value === null}
+      path={path}
+      body={body}
       onClose={onClose}
-      onSubmit={submit}
     >
       {hasMembers && (
         <Notice isWarning>
@@ -56,24 +50,13 @@ export function ResetDialog(
           offsets.
         </Notice>
       )}
-      <div class="side-by-side">
-        <Field label="Topic">
-          <Select options={topics} value={topic} onChange={setTopic} />
-        </Field>
-        {partitions.length > 1 && (
-          <Field label="Partition">
-            <Select
-              options={[["", "All"], ...partitions.map(({ partition }) => `${partition}`)]}
-              value={partition}
-              onChange={setPartition}
-            />
-          </Field>
-        )}
-      </div>
+      <Field label="Topic">
+        <Select options={topics} value={topic} onChange={setTopic} />
+      </Field>
       {fields}
       {preview.problem !== null && !hasMembers && <Notice isWarning>{preview.problem}</Notice>}
       {preview.value !== null && <Changes changes={preview.value.changes} />}
-    </Dialog>
+    </RequestDialog>
   );
 }
 

@@ -48,11 +48,8 @@ class LiveFeed {
 
   #connect(): EventSource {
     const { fields, filter, topic } = this.#view;
-    const path = apiPath(["topics", topic, "messages", "live"], {
-      after: this.#after,
-      filter: filter === "" ? undefined : filter,
-      field: fields,
-    });
+    const query = { after: this.#after, filter, field: fields };
+    const path = apiPath(["topics", topic, "messages", "live"], query);
     const source = new EventSource(path);
     source.onerror = () => {
       this.#onBroken(true);

@@ -7,7 +7,17 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { Bytes, Message } from "../api/mod.ts";
-import { ago, bytes, Choice, CopyButton, count, day, Icon, timeOfDay } from "../ui/mod.ts";
+import {
+  ago,
+  bytesText,
+  Choice,
+  CopyButton,
+  count,
+  day,
+  Icon,
+  IconButton,
+  timeOfDay,
+} from "../ui/mod.ts";
 import { JsonTree } from "./json_tree.tsx";
 import { linkToMessage } from "./view_query.ts";
 import { hexDump, lengthOf, objectOf, preview, shownText } from "./values.ts";
@@ -41,14 +51,12 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
         <button type="button" class="plain" onClick={onSend}>
           <Icon name="send" />Resend
         </button>
-        <button type="button" class="plain icon-only" aria-label="Close" onClick={onClose}>
-          <Icon name="close" />
-        </button>
+        <IconButton icon="close" label="Close" onClick={onClose} />
       </header>
       <div class="message-content">
         <dl class="facts">
           <dt>Timestamp</dt>
-          <dd>{time === null ? "unknown" : <Timestamp time={new Date(time)} />}</dd>
+          <dd>{time === null ? "unknown" : <Timestamp time={time} />}</dd>
           <dt>Key</dt>
           <dd class="mono">
             {key === null ? <span class="quiet">none</span> : preview(key, 1000)}
@@ -74,11 +82,11 @@ function HeaderFact({ name, value }: { name: string; value: Bytes | null }): JSX
   );
 }
 
-function Timestamp({ time }: { time: Date }): JSX.Element {
-  const now = new Date();
+function Timestamp({ time }: { time: string }): JSX.Element {
+  const date = new Date(time);
   return (
-    <time dateTime={time.toISOString()} title={time.toISOString()}>
-      {day(time, now)}, {timeOfDay(time)} <span class="quiet">· {ago(time, now)}</span>
+    <time dateTime={time} title={time}>
+      {day(date, new Date())}, {timeOfDay(date)} <span class="quiet">· {ago(time)}</span>
     </time>
   );
 }
@@ -98,7 +106,7 @@ function Value(
     <section class="message-value">
       <div class="bar">
         <Choice label="Show the value as" options={forms} value={form} onChange={setRequested} />
-        <span class="quiet">{bytes(lengthOf(value))}</span>
+        <span class="quiet">{bytesText(lengthOf(value))}</span>
         {typeof value === "string" && <CopyButton text={value} />}
       </div>
       {form === "JSON" && <JsonTree value={json} onFilter={onFilter} />}

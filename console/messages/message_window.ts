@@ -132,7 +132,7 @@ export class MessageWindow {
     const cursor = direction === "older" ? this.#pages[0]?.before : this.after;
     const query: Query = {
       count,
-      filter: filter === "" ? undefined : filter,
+      filter,
       field: fields,
       ...(cursor !== undefined && cursor !== null
         ? { [direction === "older" ? "before" : "after"]: cursor }
@@ -214,15 +214,7 @@ export class MessageWindow {
   }
 }
 
-function startQuery(start: Start): Query {
-  switch (start.at) {
-    case "newest":
-      return {};
-    case "oldest":
-      return { offset: 0 };
-    case "offset":
-      return { offset: start.offset };
-    case "time":
-      return { time: start.time };
-  }
+/** Converts a start position to the API's parameters. Without any, the API starts at the newest messages. */
+function startQuery({ at, ...position }: Start): Query {
+  return at === "oldest" ? { offset: 0 } : position;
 }

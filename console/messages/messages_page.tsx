@@ -18,6 +18,7 @@ import {
   linkTo,
   Loading,
   Notice,
+  useListener,
   useRoute,
 } from "../ui/mod.ts";
 import { useHighlight } from "./highlight.ts";
@@ -162,17 +163,13 @@ function useVisits(isLive: boolean): { isHidden: boolean; visits: number } {
     hiddenSinceMs: document.hidden ? Date.now() : null,
     visits: 0,
   });
-  useEffect(() => {
-    const update = () =>
-      setState((last) => {
-        const sinceMs = last.hiddenSinceMs ?? Date.now();
-        if (document.hidden) return { ...last, hiddenSinceMs: sinceMs };
-        const isVisit = isLive && Date.now() - sinceMs > ABSENCE_MS_MAX;
-        return { hiddenSinceMs: null, visits: isVisit ? last.visits + 1 : last.visits };
-      });
-    document.addEventListener("visibilitychange", update);
-    return () => document.removeEventListener("visibilitychange", update);
-  }, [isLive]);
+  useListener(document, "visibilitychange", () =>
+    setState((last) => {
+      const sinceMs = last.hiddenSinceMs ?? Date.now();
+      if (document.hidden) return { ...last, hiddenSinceMs: sinceMs };
+      const isVisit = isLive && Date.now() - sinceMs > ABSENCE_MS_MAX;
+      return { hiddenSinceMs: null, visits: isVisit ? last.visits + 1 : last.visits };
+    }));
   return { isHidden: hiddenSinceMs !== null, visits };
 }
 

@@ -6,8 +6,9 @@
 
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
+import type { MessagePosition } from "../../client/message_types.ts";
 import { apiPath, type Bytes, type Message, request } from "../api/mod.ts";
-import { count, Dialog, Field, Icon, Input, Notice, Select } from "../ui/mod.ts";
+import { count, Dialog, Field, Icon, IconButton, Input, Notice, Select } from "../ui/mod.ts";
 import { objectOf, TEXT_CHARACTERS_MAX } from "./values.ts";
 
 /** Props of {@link ProduceDialog}. */
@@ -21,12 +22,6 @@ export interface ProduceDialogProps {
   onStored: () => void;
 }
 
-/** The partition and offset of a produced message. */
-interface Stored {
-  partition: number;
-  offset: number;
-}
-
 /** A form for a message's key, partition, value and headers. */
 export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const { onClose, onStored, original, partitionCount, topic } = props;
@@ -37,7 +32,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
     original?.headers ?? [],
   );
   const [partition, setPartition] = useState("");
-  const [stored, setStored] = useState<Stored | null>(null);
+  const [stored, setStored] = useState<MessagePosition | null>(null);
   /** A retry of the same message reuses its idempotency key, so a lost response causes no duplicate. */
   const attempt = useRef({ text: "", key: "" });
   const send = async () => {
@@ -51,7 +46,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
     if (attempt.current.text !== text) attempt.current = { text, key: randomKey() };
     setStored(null);
     setStored(
-      await request<Stored>(apiPath(["topics", topic, "messages"]), {
+      await request<MessagePosition>(apiPath(["topics", topic, "messages"]), {
         method: "POST",
         headers: { "idempotency-key": attempt.current.key },
         body,
@@ -123,14 +118,11 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
               value={typeof value === "string" ? value : value === null ? "" : "bytes"}
               onText={(value) => setHeader(index, { value })}
             />
-            <button
-              type="button"
-              class="plain icon-only"
-              aria-label={`Remove header ${name}`}
+            <IconButton
+              icon="close"
+              label={`Remove header ${name}`}
               onClick={() => setHeaders(headers.filter((_, at) => at !== index))}
-            >
-              <Icon name="close" />
-            </button>
+            />
           </div>
         ))}
         <button

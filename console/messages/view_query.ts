@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Message } from "../api/mod.ts";
-import { linkTo, type RouteQuery } from "../ui/route.ts";
+import type { Message, Query } from "../api/mod.ts";
+import { linkTo } from "../ui/route.ts";
 import type { Start, View } from "./message_window.ts";
 
 /** Parses a view from a query string. Ignores invalid values. */
@@ -20,12 +20,15 @@ export function viewOf(topic: string, query: URLSearchParams): View {
 }
 
 /** The inverse of {@link viewOf}. */
-export function queryOf({ fields, filter, partition, start }: Omit<View, "topic">): RouteQuery {
+export function queryOf({ fields, filter, partition, start }: Omit<View, "topic">): Query {
   return { partition: partition ?? undefined, from: startText(start), filter, field: fields };
 }
 
 /** Returns the URL that opens a message, with the following messages listed. */
-export function linkToMessage(topic: string, { offset, partition }: Message): string {
+export function linkToMessage(
+  topic: string,
+  { offset, partition }: Pick<Message, "offset" | "partition">,
+): string {
   return linkTo(["topics", topic], { partition, from: offset, open: 1 });
 }
 

@@ -12,7 +12,6 @@ import {
   type DeadLetterPage,
   type QueueChanges,
   type QueueDetails,
-  request,
   usePolled,
 } from "../api/mod.ts";
 import {
@@ -20,15 +19,13 @@ import {
   type Column,
   count,
   counted,
-  Dialog,
-  Field,
-  linkTo,
   Notice,
-  Select,
+  RequestDialog,
   Table,
-  useDryRun,
-  usePosition,
+  useOffsetReset,
 } from "../ui/mod.ts";
+import { linkToMessage } from "../messages/mod.ts";
+import { pathOf } from "./queues_page.tsx";
 
 const REFRESH_MS = 10_000;
 
@@ -38,10 +35,6 @@ interface Props {
   readonly onChange: () => void;
 }
 
-function pathOf({ name, topic }: QueueDetails, ...more: string[]): string[] {
-  return ["topics", topic, "queues", name, ...more];
-}
-
 /** The purge and seek buttons, with their dialogs. */
 export function QueueActions({ onChange, queue }: Props): JSX.Element {
   const [open, setOpen] = useState<"purge" | "seek" | null>(null);
@@ -49,62 +42,48 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
     setOpen(null);
     onChange();
   };
-  const purge = async () => {
-    await request(apiPath(pathOf(queue, "purge")), { method: "POST" });
-    close();
-  };
   return (
     <div class="queue-actions">
       <button type="button" onClick={() => setOpen("seek")}>Seek…</button>
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
       {open === "seek" && <SeekDialog queue={queue} onClose={close} />}
       {open === "purge" && (
-        <Dialog
+        <RequestDialog
           title={`Purge ${queue.name}?`}
           action="Purge queue"
           isDangerous
           onClose={close}
-          onSubmit={purge}
+          path={pathOf(queue, "purge")}
         >
           <p>
             This discards{" "}
             {counted(queue.waiting + queue.delayed, "available or delayed message")}. In-flight
-            messages, dead deadLetters and the topic are not affected.
+            messages, dead letters and the topic are not affected.
           </p>
-        </Dialog>
+        </RequestDialog>
       )}
     </div>
   );
 }
 
 function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => void }): JSX.Element {
-  const [partition, setPartition] = useState("");
-  const { fields, position } = usePosition("Seek to", ["earliest", "latest"]);
-  const body = position && { ...position, ...partition !== "" && { partition: Number(partition) } };
-  const path = apiPath(pathOf(queue, "seek"));
-  const preview = useDryRun<QueueChanges>(path, body);
-  const submit = async () => {
-    await request(path, { method: "POST", body });
-    onClose();
-  };
+  const path = pathOf(queue, "seek");
+  const { body, fields, preview } = useOffsetReset<QueueChanges>({
+    label: "Seek to",
+    ends: ["earliest", "latest"],
+    path,
+    partitions: queue.partitions,
+  });
   return (
-    <Dialog
+    <RequestDialog
       title={`Seek ${queue.name}`}
       action="Seek queue"
       isDangerous
       isDisabled={preview.value === null}
       onClose={onClose}
-      onSubmit={submit}
+      path={path}
+      body={body}
     >
-      {queue.partitions.length > 1 && (
-        <Field label="Partition">
-          <Select
-            options={[["", "All"], ...queue.partitions.map(({ partition }) => `${partition}`)]}
-            value={partition}
-            onChange={setPartition}
-          />
-        </Field>
-      )}
       {fields}
       <p>
         Earlier messages count as acknowledged. All later messages become available, even if they
@@ -112,7 +91,7 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
       </p>
       {preview.problem !== null && <Notice isWarning>{preview.problem}</Notice>}
       {preview.value !== null && <Table columns={CHANGE_COLUMNS} rows={preview.value.changes} />}
-    </Dialog>
+    </RequestDialog>
   );
 }
 
@@ -135,16 +114,10 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     page.refresh();
     onChange();
   };
-  const redriveMessages = async ({ deadLetterOffset }: DeadLetter) => {
-    await request(apiPath(pathOf(queue, "dead-letters", `${deadLetterOffset}`, "redrive")), {
-      method: "POST",
-    });
-    close();
-  };
   const { deadLetters = [], next = null, topic = "" } = page.value ?? {};
   return (
     <>
-      <h2>Dead deadLetters</h2>
+      <h2>Dead letters</h2>
       {page.error !== null && <Notice isWarning>{page.error.message}</Notice>}
       <Table kind="jobs" columns={deadLetterColumns(topic, choose)} rows={deadLetters} />
       <div class="queue-actions">
@@ -152,14 +125,14 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
         {next !== null && <button type="button" onClick={() => setFrom(next)}>Newer</button>}
       </div>
       {selected !== null && (
-        <Dialog
+        <RequestDialog
           title={`Redrive message ${selected.partition}/${selected.offset}?`}
           action="Redrive message"
           onClose={close}
-          onSubmit={() => redriveMessages(selected)}
+          path={pathOf(queue, "dead-letters", `${selected.deadLetterOffset}`, "redrive")}
         >
           <p>Only this queue redelivers the message. Its delivery count is reset.</p>
-        </Dialog>
+        </RequestDialog>
       )}
     </>
   );
@@ -169,18 +142,15 @@ function deadLetterColumns(
   topic: string,
   choose: (deadLetter: DeadLetter) => void,
 ): Column<DeadLetter>[] {
-  const now = new Date();
-  const link = ({ deadLetterOffset }: DeadLetter) => (
-    <a href={linkTo(["topics", topic], { partition: 0, from: deadLetterOffset, open: 1 })}>
-      {deadLetterOffset}
-    </a>
+  const link = ({ deadLetterOffset: offset }: DeadLetter) => (
+    <a href={linkToMessage(topic, { partition: 0, offset })}>{offset}</a>
   );
   return [
     ["ID", link],
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["Reason", ({ reason }) => reason],
     ["Attempts", ({ attempts }) => count(attempts), "number"],
-    ["Time", ({ time }) => time === null ? "" : ago(new Date(time), now), "quiet"],
+    ["Time", ({ time }) => ago(time), "quiet"],
     [
       "Action",
       (deadLetter) => <button type="button" onClick={() => choose(deadLetter)}>Redrive…</button>,

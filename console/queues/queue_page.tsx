@@ -11,12 +11,12 @@ import {
   type PendingMessage,
   type PendingMessages,
   type QueueDetails,
-  request,
   usePolled,
 } from "../api/mod.ts";
-import { ago, type Column, count, Dialog, ItemPage, linkTo, Notice, Table } from "../ui/mod.ts";
+import { ago, type Column, count, ItemPage, Notice, RequestDialog, Table } from "../ui/mod.ts";
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
-import { warningsOf } from "./queues_page.tsx";
+import { COUNT_COLUMNS, pathOf, warningsOf } from "./queues_page.tsx";
+import { linkToMessage } from "../messages/mod.ts";
 
 const REFRESH_MS = 3000;
 
@@ -37,18 +37,12 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     polled.refresh();
     listed.refresh();
   };
-  const decide = async ({ action, job: { offset, partition } }: Choice) => {
-    await request(apiPath([...path, "jobs", `${partition}`, `${offset}`, action]), {
-      method: "POST",
-    });
-    close();
-  };
   return (
     <ItemPage name={name} polled={polled} list="queues" summary={() => `of ${topic}`}>
       {(queue) => (
         <div class="scroll queue">
           {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
-          <Table columns={NUMBER_COLUMNS} rows={[queue]} />
+          <Table columns={COUNT_COLUMNS} rows={[queue]} />
           <QueueActions queue={queue} onChange={close} />
           {queue.workers.length > 0 && <h2>Workers</h2>}
           {queue.workers.length > 0 && <Table columns={WORKER_COLUMNS} rows={queue.workers} />}
@@ -56,27 +50,12 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
           {listed.error !== null && <Notice isWarning>{listed.error.message}</Notice>}
           <Table kind="jobs" columns={jobColumns(topic, choose)} rows={listed.value?.jobs ?? []} />
           {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
-          {selected !== null && (
-            <JobDialog
-              selected={selected}
-              queue={queue}
-              onClose={close}
-              onSubmit={() => decide(selected)}
-            />
-          )}
+          {selected !== null && <JobDialog selected={selected} queue={queue} onClose={close} />}
         </div>
       )}
     </ItemPage>
   );
 }
-
-const NUMBER_COLUMNS: readonly Column<QueueDetails>[] = [
-  ["Available", ({ waiting }) => count(waiting), "number"],
-  ["In flight", ({ acquired }) => count(acquired), "number"],
-  ["Delayed", ({ delayed }) => count(delayed), "number"],
-  ["Retried", ({ retried }) => count(retried), "number"],
-  ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
-];
 
 const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
   ["Worker", ({ worker }) => worker || "unknown"],
@@ -84,18 +63,11 @@ const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
 ];
 
 function jobColumns(topic: string, choose: (choice: Choice) => void): Column<PendingMessage>[] {
-  const now = new Date();
-  const link = ({ offset, partition }: PendingMessage) => (
-    <a href={linkTo(["topics", topic], { partition, from: offset, open: 1 })}>
-      {partition}/{offset}
-    </a>
+  const link = (job: PendingMessage) => (
+    <a href={linkToMessage(topic, job)}>{job.partition}/{job.offset}</a>
   );
   const stateOf = ({ dueTime, state, worker }: PendingMessage) =>
-    dueTime !== null
-      ? `due ${ago(new Date(dueTime), now)}`
-      : worker
-      ? `acquired by ${worker}`
-      : state;
+    dueTime !== null ? `due ${ago(dueTime)}` : worker ? `acquired by ${worker}` : state;
   const actions = (job: PendingMessage) => (
     <>
       {job.state !== "waiting" && (
@@ -114,19 +86,19 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["State", stateOf],
     ["Failed attempts", ({ attempts }) => count(attempts), "number"],
-    ["Produced", ({ time }) => time === null ? "" : ago(new Date(time), now), "quiet"],
+    ["Produced", ({ time }) => ago(time), "quiet"],
     ["Action", actions],
   ];
 }
 
 function JobDialog(
-  { selected: { action, job }, queue, ...ends }: {
+  { onClose, queue, selected: { action, job } }: {
     selected: Choice;
     queue: QueueDetails;
     onClose: () => void;
-    onSubmit: () => Promise<void>;
   },
 ): JSX.Element {
+  const path = pathOf(queue, "jobs", `${job.partition}`, `${job.offset}`, action);
   const message = `message ${job.partition}/${job.offset}`;
   const deadLetterTopic = queue.settings.find(({ name }) =>
     name === "errors.deadletterqueue.topic.name"
@@ -137,17 +109,23 @@ function JobDialog(
   );
   return action === "release"
     ? (
-      <Dialog title={`Release ${message}?`} action="Release message" {...ends}>
+      <RequestDialog
+        title={`Release ${message}?`}
+        action="Release message"
+        path={path}
+        onClose={onClose}
+      >
         <p>The message becomes available for delivery immediately.</p>
         {leaseWarning}
-      </Dialog>
+      </RequestDialog>
     )
     : (
-      <Dialog
+      <RequestDialog
         title={`Reject ${message}?`}
         action="Reject message"
         isDangerous={!deadLetterTopic}
-        {...ends}
+        path={path}
+        onClose={onClose}
       >
         <p>
           {deadLetterTopic
@@ -155,6 +133,6 @@ function JobDialog(
             : "This queue has no dead-letter topic, so the message will never be delivered again."}
         </p>
         {leaseWarning}
-      </Dialog>
+      </RequestDialog>
     );
 }

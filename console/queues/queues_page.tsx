@@ -20,10 +20,11 @@ import {
   count,
   counted,
   Dialog,
+  durationText,
   Empty,
   ItemPage,
   linkTo,
-  span,
+  RequestDialog,
   Table,
 } from "../ui/mod.ts";
 
@@ -64,16 +65,27 @@ export function QueuesPage(): JSX.Element {
               </div>
             )}
           {selected?.action === "redrive" && (
-            <RedriveDialog
-              queue={selected.queue}
-              onClose={close}
-            />
+            <RedriveDialog queue={selected.queue} onClose={close} />
           )}
           {selected?.action === "delete" && <DeleteDialog queue={selected.queue} onClose={close} />}
         </>
       )}
     </ItemPage>
   );
+}
+
+/** The message counts of a queue. */
+export const COUNT_COLUMNS: readonly Column<Queue>[] = [
+  ["Available", ({ waiting }) => count(waiting), "number"],
+  ["In flight", ({ acquired }) => count(acquired), "number"],
+  ["Delayed", ({ delayed }) => count(delayed), "number"],
+  ["Retried", ({ retried }) => count(retried), "number"],
+  ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
+];
+
+/** Returns the segments of an API path below a queue. */
+export function pathOf({ name, topic }: Queue, ...more: string[]): string[] {
+  return ["topics", topic, "queues", name, ...more];
 }
 
 function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
@@ -98,15 +110,11 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
       </>
     )],
     ["Topic", ({ topic }) => <a href={linkTo(["topics", topic])}>{topic}</a>],
-    ["Available", ({ waiting }) => count(waiting), "number"],
-    ["In flight", ({ acquired }) => count(acquired), "number"],
-    ["Delayed", ({ delayed }) => count(delayed), "number"],
-    ["Retried", ({ retried }) => count(retried), "number"],
-    ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
+    ...COUNT_COLUMNS,
     [
       "Oldest",
       ({ oldestTime }) =>
-        oldestTime === null ? "–" : span(Math.max(0, Date.now() - Date.parse(oldestTime))),
+        oldestTime === null ? "–" : durationText(Date.now() - Date.parse(oldestTime)),
       "number",
     ],
     ["Action", actions],
@@ -130,19 +138,18 @@ interface DialogProps {
   onClose: () => void;
 }
 
-function RedriveDialog(
-  { onClose, queue: { deadLetters, name, topic } }: DialogProps,
-): JSX.Element {
+function RedriveDialog({ onClose, queue }: DialogProps): JSX.Element {
   const [rest, setRest] = useState<RedriveResult | null>(null);
   const send = async () => {
-    const path = apiPath(["topics", topic, "queues", name, "redrive"]);
-    const result = await request<RedriveResult>(path, { method: "POST" });
+    const result = await request<RedriveResult>(apiPath(pathOf(queue, "redrive")), {
+      method: "POST",
+    });
     if (result.remaining + result.deleted === 0) onClose();
     else setRest(result);
   };
   return (
     <Dialog
-      title={`Redrive ${counted(deadLetters, "dead letter")} to ${name}?`}
+      title={`Redrive ${counted(queue.deadLetters, "dead letter")} to ${queue.name}?`}
       action="Redrive all"
       isDone={rest !== null}
       isDisabled={rest?.remaining === 0}
@@ -161,24 +168,20 @@ function RedriveDialog(
   );
 }
 
-function DeleteDialog({ onClose, queue: { name, topic } }: DialogProps): JSX.Element {
-  const remove = async () => {
-    await request(apiPath(["topics", topic, "queues", name]), { method: "DELETE" });
-    onClose();
-  };
+function DeleteDialog({ onClose, queue }: DialogProps): JSX.Element {
   return (
-    <Dialog
-      title={`Delete queue ${name} of ${topic}?`}
+    <RequestDialog
+      title={`Delete queue ${queue.name} of ${queue.topic}?`}
       action="Delete queue"
-      isDangerous
+      method="DELETE"
+      path={pathOf(queue)}
       onClose={onClose}
-      onSubmit={remove}
     >
       <p>
         The topic retains its messages. Workers receive errors until you recreate the queue with
         {" "}
         <code>walrus cli queues set</code>.
       </p>
-    </Dialog>
+    </RequestDialog>
   );
 }

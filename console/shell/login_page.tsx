@@ -6,27 +6,19 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, asRequestError, request } from "../api/mod.ts";
-import { Field, Input, Notice } from "../ui/mod.ts";
+import { apiPath, request } from "../api/mod.ts";
+import { Field, Input, Notice, useAction } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
 /** Prompts for a user name and password, and creates a session. */
 export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
-  const [problem, setProblem] = useState<string | null>(null);
-  const [isBusy, setBusy] = useState(false);
-  const logIn = async (event: Event) => {
+  const { isBusy, problem, run: logIn } = useAction(async (event: Event) => {
     event.preventDefault();
-    setBusy(true);
-    try {
-      await request(apiPath(["session"]), { method: "POST", body: { name, password } });
-      onLoggedIn();
-    } catch (error) {
-      setProblem(asRequestError(error).message);
-      setBusy(false);
-    }
-  };
+    await request(apiPath(["session"]), { method: "POST", body: { name, password } });
+    onLoggedIn();
+  });
   return (
     <main id="main" class="login">
       <form onSubmit={logIn}>

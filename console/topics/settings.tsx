@@ -6,8 +6,16 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, asRequestError, request, type Setting, type TopicDetails } from "../api/mod.ts";
-import { bytes, DeleteDialog, Field, Input, Notice, span } from "../ui/mod.ts";
+import { apiPath, request, type Setting, type TopicDetails } from "../api/mod.ts";
+import {
+  bytesText,
+  DeleteDialog,
+  durationText,
+  Field,
+  Input,
+  Notice,
+  useAction,
+} from "../ui/mod.ts";
 
 /** A form for a topic's partition count and settings, and a button that deletes the topic. */
 export function Settings(
@@ -17,25 +25,21 @@ export function Settings(
   /** `null` until the user edits the count, so that the field follows changes by other clients. */
   const [requested, setRequested] = useState<number | null>(null);
   const partitions = requested ?? topic.partitionCount;
-  const [result, setResult] = useState<{ text: string; isWarning: boolean } | null>(null);
+  const [isSaved, setSaved] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
   const isChanged = Object.keys(changes).length > 0 || partitions !== topic.partitionCount;
-  const save = async (event: Event) => {
+  const { problem, run: save } = useAction(async (event: Event) => {
     event.preventDefault();
     const body = {
       ...(Object.keys(changes).length > 0 && { settings: changes }),
       ...(partitions !== topic.partitionCount && { partitions }),
     };
-    try {
-      await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
-      setChanges({});
-      setRequested(null);
-      setResult({ text: "Saved. The changes apply to all nodes.", isWarning: false });
-      onChanged();
-    } catch (error) {
-      setResult({ text: asRequestError(error).message, isWarning: true });
-    }
-  };
+    await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
+    setChanges({});
+    setRequested(null);
+    setSaved(true);
+    onChanged();
+  });
   const change = ({ name, value }: Setting, text: string) => {
     const { [name]: _, ...others } = changes;
     setChanges(text === value ? others : { ...others, [name]: text });
@@ -75,7 +79,8 @@ export function Settings(
         ))}
         <footer>
           <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
-          {result !== null && <Notice isWarning={result.isWarning}>{result.text}</Notice>}
+          {problem !== null && <Notice isWarning>{problem}</Notice>}
+          {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
         </footer>
       </form>
       <section class="danger-zone">
@@ -93,7 +98,7 @@ function formatSetting({ unit }: Setting, value: string): string {
   const amount = Number(value);
   if (unit === null || value === "" || Number.isNaN(amount)) return "";
   if (amount < 0 || amount > Number.MAX_SAFE_INTEGER) return "no limit";
-  return unit === "milliseconds" ? span(amount) : bytes(amount);
+  return unit === "milliseconds" ? durationText(amount) : bytesText(amount);
 }
 
 function SettingRow(

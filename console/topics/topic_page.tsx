@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { apiPath, type Partition, type TopicDetails, usePolled } from "../api/mod.ts";
 import { MessagesPage } from "../messages/mod.ts";
-import { bytes, type Column, count, counted, ItemPage, linkTo, Table } from "../ui/mod.ts";
+import { bytesText, type Column, count, counted, ItemPage, linkTo, Table } from "../ui/mod.ts";
 import { Keys } from "./keys.tsx";
 import { Settings } from "./settings.tsx";
 
@@ -56,7 +56,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
 function summaryOf({ bytes: size, messages, partitionCount }: TopicDetails): string {
   return [
     messages === null ? "" : counted(messages, "message"),
-    size === 0 ? "" : bytes(size),
+    size === 0 ? "" : bytesText(size),
     partitionCount === 1 ? "" : counted(partitionCount, "partition"),
   ].filter((text) => text !== "").join(" · ");
 }
@@ -81,7 +81,7 @@ const COLUMNS: readonly Column<Partition>[] = [
   ],
   ["Start offset", ({ firstOffset }) => count(firstOffset), "number"],
   ["End offset", ({ nextOffset }) => count(nextOffset), "number"],
-  ["Size", (partition) => bytes(partition.bytes), "number"],
+  ["Size", ({ bytes }) => bytesText(bytes), "number"],
   ["Segments", ({ segments }) => segments, "number"],
   ["Leader", ({ leader }) => leader === null ? "none" : `Node ${leader}`],
   [

@@ -7,22 +7,20 @@
 import "./topics.css";
 import type { JSX } from "preact";
 import { useContext, useMemo, useState } from "preact/hooks";
-import { apiPath, HistoryContext, request, type Topic, type TopicPage } from "../api/mod.ts";
+import { HistoryContext, type Topic, type TopicPage } from "../api/mod.ts";
 import {
-  bytes,
+  bytesText,
   count,
-  Dialog,
+  durationText,
   Empty,
   Field,
-  go,
   Icon,
   Input,
-  linkTo,
   ListView,
   NoneAuthorized,
   rate,
+  RequestDialog,
   Select,
-  span,
 } from "../ui/mod.ts";
 
 /** Lists the topics with their size, message rate and retention. */
@@ -46,7 +44,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
       columns={[
         ["Messages", ({ messages }) => count(messages), "number"],
         ["Rate", ({ name }) => <Rate perSecond={history.rateOf(`topic ${name}`)} />, "number"],
-        ["Size", (topic) => bytes(topic.bytes), "number"],
+        ["Size", ({ bytes }) => bytesText(bytes), "number"],
         ["Partitions", ({ partitionCount }) => partitionCount, "number"],
         ["Replicas", ({ replicationFactor }) => replicationFactor, "number"],
         ["Retention", ({ retention }) => retentionText(retention)],
@@ -74,12 +72,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
         )
         : <NoneAuthorized what="topics" />}
     >
-      {isCreating && (
-        <CreateTopicDialog
-          onClose={() => setCreating(false)}
-          onCreated={(name) => go(linkTo(["topics", name]))}
-        />
-      )}
+      {isCreating && <CreateTopicDialog onClose={() => setCreating(false)} />}
     </ListView>
   );
 }
@@ -91,10 +84,10 @@ function Rate({ perSecond }: { perSecond: number | null }): JSX.Element | null {
 }
 
 /** Formats a topic's retention limits: `7 days, 1 GB`. */
-export function retentionText({ bytes: size, messages, ms }: Topic["retention"]): string {
+function retentionText({ bytes: size, messages, ms }: Topic["retention"]): string {
   const limits = [
-    ...(ms === null ? [] : [span(ms)]),
-    ...(size === null ? [] : [bytes(size)]),
+    ...(ms === null ? [] : [durationText(ms)]),
+    ...(size === null ? [] : [bytesText(size)]),
     ...(messages === null ? [] : [`${count(messages)} messages`]),
   ];
   return limits.length === 0 ? "unlimited" : limits.join(", ");
@@ -109,19 +102,20 @@ const RETENTION_DAYS = [
 ] as const;
 
 /** The dialog that creates a topic. */
-function CreateTopicDialog(
-  { onClose, onCreated }: { onClose: () => void; onCreated: (name: string) => void },
-): JSX.Element {
+function CreateTopicDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const [name, setName] = useState("");
   const [partitions, setPartitions] = useState(1);
   const [days, setDays] = useState("");
-  const create = async () => {
-    const settings = days === "" ? {} : { "retention.ms": `${Number(days) * DAY_MS}` };
-    await request(apiPath(["topics"]), { method: "POST", body: { name, partitions, settings } });
-    onCreated(name);
-  };
+  const settings = days === "" ? {} : { "retention.ms": `${Number(days) * DAY_MS}` };
   return (
-    <Dialog title="New topic" action="Create" onClose={onClose} onSubmit={create}>
+    <RequestDialog
+      title="New topic"
+      action="Create"
+      path={["topics"]}
+      body={{ name, partitions, settings }}
+      next={["topics", name]}
+      onClose={onClose}
+    >
       <Field label="Name" hint="Letters, digits, dots, dashes and underscores.">
         <Input
           autofocus
@@ -148,6 +142,6 @@ function CreateTopicDialog(
       <Field label="Retention" hint="Minimum time to retain a message before it is deleted.">
         <Select options={RETENTION_DAYS} value={days} onChange={setDays} />
       </Field>
-    </Dialog>
+    </RequestDialog>
   );
 }

@@ -7,8 +7,17 @@
 import "./transactions.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, request, type Transaction, type TransactionList, usePolled } from "../api/mod.ts";
-import { type Column, counted, Dialog, Empty, ItemPage, linkTo, span, Table } from "../ui/mod.ts";
+import { apiPath, type Transaction, type TransactionList, usePolled } from "../api/mod.ts";
+import {
+  type Column,
+  counted,
+  durationText,
+  Empty,
+  ItemPage,
+  linkTo,
+  RequestDialog,
+  Table,
+} from "../ui/mod.ts";
 
 const REFRESH_MS = 3000;
 /** Maximum number of partitions shown per transaction. */
@@ -60,8 +69,12 @@ function columnsOf(onAbort: (transaction: Transaction) => void): Column<Transact
     ["Transactional ID", nameOf],
     ["User", ({ owner }) => owner || "–", "quiet"],
     ["State", ({ state }) => state],
-    ["Open for", ({ openMs }) => span(openMs), "number"],
-    ["Timeout", ({ timeoutMs }) => timeoutMs === null ? "never" : span(timeoutMs), "number"],
+    ["Open for", ({ openMs }) => durationText(openMs), "number"],
+    [
+      "Timeout",
+      ({ timeoutMs }) => timeoutMs === null ? "never" : durationText(timeoutMs),
+      "number",
+    ],
     ["Blocked partitions", ({ waiting }) => <Waiting waiting={waiting} />],
     ["Action", abort],
   ];
@@ -94,22 +107,18 @@ function Waiting({ waiting }: Pick<Transaction, "waiting">): JSX.Element {
 function AbortDialog(
   { onClose, transaction }: { transaction: Transaction; onClose: () => void },
 ): JSX.Element {
-  const abort = async () => {
-    await request(apiPath(["transactions", transaction.producerId]), { method: "DELETE" });
-    onClose();
-  };
   return (
-    <Dialog
+    <RequestDialog
       title={`Abort the transaction of ${nameOf(transaction)}?`}
       action="Abort transaction"
-      isDangerous
+      method="DELETE"
       onClose={onClose}
-      onSubmit={abort}
+      path={["transactions", transaction.producerId]}
     >
       <p>
         Consumers with read_committed isolation skip its messages. If its producer is still running,
         it is fenced.
       </p>
-    </Dialog>
+    </RequestDialog>
   );
 }

@@ -6,9 +6,10 @@
 
 import "./chart.css";
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import type { Sample } from "../api/mod.ts";
+import { useListener } from "./hooks.ts";
 
 const HEIGHT_PX = 130;
 /** Allowed intervals between labels on the time axis, in seconds. */
@@ -137,13 +138,9 @@ function dataOf(lines: readonly Line[]): uPlot.AlignedData {
 }
 
 function useDark(): boolean {
-  const query = matchMedia("(prefers-color-scheme: dark)");
+  const query = useMemo(() => matchMedia("(prefers-color-scheme: dark)"), []);
   const [isDark, setDark] = useState(query.matches);
-  useEffect(() => {
-    const update = () => setDark(query.matches);
-    query.addEventListener("change", update);
-    return () => query.removeEventListener("change", update);
-  }, []);
+  useListener(query, "change", () => setDark(query.matches));
   return isDark;
 }
 

@@ -7,12 +7,24 @@
 import "./controls.css";
 import type { InputHTMLAttributes, JSX } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
-import { Icon } from "./icons.tsx";
+import { Icon, type IconName } from "./icons.tsx";
+import { useListener } from "./hooks.ts";
 
 /** Time for which the copy button shows its confirmation. */
 const COPIED_MS = 1500;
 /** Debounce delay of the search field. */
 const TYPING_MS = 250;
+
+/** A button that shows only an icon. `label` is its accessible name. */
+export function IconButton(
+  { icon, label, onClick }: { icon: IconName; label: string; onClick: () => void },
+): JSX.Element {
+  return (
+    <button type="button" class="plain icon-only" aria-label={label} onClick={onClick}>
+      <Icon name={icon} />
+    </button>
+  );
+}
 
 /** A single-line text or number input. */
 export function Input(
@@ -102,12 +114,7 @@ export function CopyButton({ text }: { text: string }): JSX.Element | null {
 
 /** A debounced search input. The `/` key focuses it. */
 export function SearchField(
-  { label, onChange, placeholder = label, value }: {
-    label: string;
-    placeholder?: string;
-    value: string;
-    onChange: (value: string) => void;
-  },
+  { label, onChange, value }: { label: string; value: string; onChange: (value: string) => void },
 ): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
   const timer = useRef(0);
@@ -120,19 +127,13 @@ export function SearchField(
   useEffect(() => {
     if (value !== reported.current) setText(reported.current = value);
   }, [value]);
-  useEffect(() => {
-    const focus = (event: KeyboardEvent) => {
-      const isTyping = (event.target as HTMLElement).closest("input, textarea, select, dialog");
-      if (event.key !== "/" || isTyping !== null) return;
-      event.preventDefault();
-      input.current?.focus();
-    };
-    document.addEventListener("keydown", focus);
-    return () => {
-      document.removeEventListener("keydown", focus);
-      globalThis.clearTimeout(timer.current);
-    };
-  }, []);
+  useListener(document, "keydown", (event: KeyboardEvent) => {
+    const isTyping = (event.target as HTMLElement).closest("input, textarea, select, dialog");
+    if (event.key !== "/" || isTyping !== null) return;
+    event.preventDefault();
+    input.current?.focus();
+  });
+  useEffect(() => () => globalThis.clearTimeout(timer.current), []);
   const change = (next: string) => {
     setText(next);
     globalThis.clearTimeout(timer.current);
@@ -146,7 +147,7 @@ export function SearchField(
         ref={input}
         type="search"
         aria-label={label}
-        placeholder={placeholder}
+        placeholder={label}
         value={text}
         spellcheck={false}
         autocomplete="off"

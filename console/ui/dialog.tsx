@@ -6,11 +6,12 @@
 
 import "./dialog.css";
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { apiPath, asRequestError, request } from "../api/mod.ts";
-import { Icon } from "./icons.tsx";
+import { useEffect, useRef } from "preact/hooks";
+import { apiPath, request, type RequestOptions } from "../api/mod.ts";
 import { Notice } from "./notices.tsx";
 import { go, linkTo } from "./route.ts";
+import { useAction } from "./hooks.ts";
+import { IconButton } from "./controls.tsx";
 
 /** Props of {@link Dialog}. */
 export interface DialogProps {
@@ -32,28 +33,17 @@ export interface DialogProps {
 export function Dialog(props: DialogProps): JSX.Element {
   const { action, children, isDangerous, isDisabled, isDone, onClose, onSubmit, title } = props;
   const element = useRef<HTMLDialogElement>(null);
-  const [problem, setProblem] = useState<string | null>(null);
-  const [isBusy, setBusy] = useState(false);
-  useEffect(() => element.current?.showModal(), []);
-  const submit = async (event: Event) => {
+  const { isBusy, problem, run: submit } = useAction((event: Event) => {
     event.preventDefault();
-    setBusy(true);
-    setProblem(null);
-    try {
-      await onSubmit();
-    } catch (error) {
-      setProblem(asRequestError(error).message);
-    }
-    setBusy(false);
-  };
+    return onSubmit();
+  });
+  useEffect(() => element.current?.showModal(), []);
   return (
     <dialog ref={element} onClose={onClose} aria-label={title}>
       <form onSubmit={submit}>
         <header>
           <h2>{title}</h2>
-          <button type="button" class="plain icon-only" aria-label="Close" onClick={onClose}>
-            <Icon name="close" />
-          </button>
+          <IconButton icon="close" label="Close" onClick={onClose} />
         </header>
         <div class="dialog-content">{children}</div>
         {problem !== null && <Notice isWarning>{problem}</Notice>}
@@ -72,18 +62,30 @@ export function Dialog(props: DialogProps): JSX.Element {
   );
 }
 
-/** Confirms a deletion, performs it, and navigates to the parent list. */
-export function DeleteDialog(
-  { path, ...props }: Omit<DialogProps, "isDangerous" | "onSubmit"> & {
-    /** The list and name of the resource to delete. */
-    path: readonly [list: string, name: string];
-  },
+/** Props of {@link RequestDialog}. */
+export interface RequestDialogProps
+  extends Omit<DialogProps, "onSubmit">, Pick<RequestOptions, "body" | "method"> {
+  /** Segments of the API path. */
+  path: readonly string[];
+  /** The route to navigate to after the request has succeeded. Default: the dialog just closes. */
+  next?: readonly string[];
+}
+
+/** A dialog that sends one request, by default a `POST`. A `DELETE` is always shown as dangerous. */
+export function RequestDialog(
+  { body, method = "POST", next, path, ...props }: RequestDialogProps,
 ): JSX.Element {
-  const remove = async () => {
-    await request(apiPath(path), { method: "DELETE" });
-    go(linkTo([path[0]]));
+  const submit = async () => {
+    await request(apiPath(path), { method, body });
+    if (next === undefined) props.onClose();
+    else go(linkTo(next));
   };
-  return <Dialog {...props} isDangerous onSubmit={remove} />;
+  return <Dialog isDangerous={method === "DELETE"} {...props} onSubmit={submit} />;
+}
+
+/** Confirms a deletion, performs it, and navigates to the parent list. */
+export function DeleteDialog(props: RequestDialogProps): JSX.Element {
+  return <RequestDialog {...props} method="DELETE" next={props.path.slice(0, 1)} />;
 }
 
 /** A form field with a label and an optional hint. */

@@ -4,12 +4,14 @@
  * @module
  */
 
-const INTEGER: Readonly<Intl.NumberFormat> = new Intl.NumberFormat("en");
+import { durationText, grouped } from "../../world/units.ts";
+
+export { bytesText, counted, durationText } from "../../world/units.ts";
+
 const SHORT: Readonly<Intl.NumberFormat> = new Intl.NumberFormat("en", {
   notation: "compact",
   maximumFractionDigits: 1,
 });
-const BYTE_UNITS = ["B", "KB", "MB", "GB", "TB", "PB"] as const;
 const DAY: Readonly<Intl.DateTimeFormat> = new Intl.DateTimeFormat("en", {
   day: "numeric",
   month: "short",
@@ -22,7 +24,7 @@ const DAY_AND_YEAR: Readonly<Intl.DateTimeFormat> = new Intl.DateTimeFormat("en"
 
 /** Formats an integer as `12,345`, and `null` as `–`. */
 export function count(value: number | null): string {
-  return value === null ? "–" : INTEGER.format(value);
+  return value === null ? "–" : grouped(value);
 }
 
 /** Formats a number compactly: `12.3K`. */
@@ -30,42 +32,10 @@ export function shortCount(value: number): string {
   return SHORT.format(value);
 }
 
-/** Formats a count with its noun: `12 messages`, `1 message`. */
-export function counted(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
-}
-
-/** Formats a size in decimal units: `1.2 MB`. */
-export function bytes(value: number): string {
-  let unit = 0;
-  let scaled = value;
-  while (scaled >= 1000 && unit < BYTE_UNITS.length - 1) {
-    scaled /= 1000;
-    unit++;
-  }
-  return `${scaled < 10 && unit > 0 ? scaled.toFixed(1) : Math.round(scaled)} ${BYTE_UNITS[unit]}`;
-}
-
 /** Formats a rate per second: `1.2K/s`. */
 export function rate(perSecond: number): string {
   if (perSecond > 0 && perSecond < 0.1) return "< 0.1/s";
   return `${perSecond < 10 ? Number(perSecond.toFixed(1)) : shortCount(perSecond)}/s`;
-}
-
-/** Formats a duration: `5 min`, `7 days`. */
-export function span(ms: number): string {
-  const units: readonly [number, string, string][] = [
-    [86_400_000, "day", "days"],
-    [3_600_000, "h", "h"],
-    [60_000, "min", "min"],
-    [1000, "s", "s"],
-  ];
-  for (const [length, one, more] of units) {
-    if (ms < length) continue;
-    const value = Number((ms / length).toFixed(ms < 10 * length ? 1 : 0));
-    return `${value} ${value === 1 ? one : more}`;
-  }
-  return `${Math.round(ms)} ms`;
 }
 
 /** Formats the time of day in the browser's time zone: `14:03:22.123`. */
@@ -85,9 +55,10 @@ export function problemText({ text }: { text: string }): string {
   return text.replace(/^node /, "Node ").replace(/^the /, "The ");
 }
 
-/** Formats a relative time: `5 min ago`. */
-export function ago(date: Date, now: Date): string {
-  const ms = now.getTime() - date.getTime();
-  if (ms < -1000) return `in ${span(-ms)}`;
-  return ms < 1000 ? "just now" : `${span(ms)} ago`;
+/** Formats an ISO 8601 time relative to now: `5 min ago`. Returns an empty string for `null`. */
+export function ago(time: string | null): string {
+  if (time === null) return "";
+  const ms = Date.now() - Date.parse(time);
+  if (ms < -1000) return `in ${durationText(-ms)}`;
+  return ms < 1000 ? "just now" : `${durationText(ms)} ago`;
 }

@@ -8,6 +8,7 @@ export * from "./chart.tsx";
 export * from "./controls.tsx";
 export * from "./dialog.tsx";
 export * from "./format.ts";
+export * from "./hooks.ts";
 export * from "./icons.tsx";
 export * from "./item_page.tsx";
 export * from "./list_view.tsx";

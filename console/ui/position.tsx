@@ -1,34 +1,48 @@
 /**
- * Hooks for the group reset and queue seek dialogs: the target position and the dry run.
+ * The form that the group reset and queue seek dialogs share: the partition, the target position and the dry run.
  *
  * @module
  */
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { asRequestError, request } from "../api/mod.ts";
-import { Choice, Input } from "./controls.tsx";
+import { apiPath, asRequestError, request } from "../api/mod.ts";
+import { Choice, Input, Select } from "./controls.tsx";
 import { Field } from "./dialog.tsx";
 
 const TARGETS = ["Earliest", "Latest", "Timestamp", "Offset"] as const;
 
-/** A target position in the API's format. */
-export type Position = { to: string } | { time: string } | { offset: number };
+/** Options of {@link useOffsetReset}. */
+export interface OffsetResetOptions {
+  /** Label of the target position. */
+  label: string;
+  /** The API's names for the earliest and the latest offset. */
+  ends: readonly [earliest: string, latest: string];
+  path: readonly string[];
+  /** The topic, if the path doesn't specify it. */
+  topic?: string;
+  partitions: readonly { partition: number }[];
+}
 
-/**
- * Returns the form fields and the selected position, which is `null` while a value is missing.
- *
- * @param ends The API's names for the earliest and the latest offset.
- */
-export function usePosition(
-  label: string,
-  ends: readonly [beginning: string, end: string],
-): { fields: JSX.Element; position: Position | null } {
+/** Returns the form fields, the request body (`null` while a value is missing), and the result of its dry run. */
+export function useOffsetReset<Changes>(
+  { ends, label, partitions, path, topic }: OffsetResetOptions,
+): { fields: JSX.Element; body: object | null; preview: DryRun<Changes> } {
+  const [partition, setPartition] = useState("");
   const [target, setTarget] = useState<typeof TARGETS[number]>("Earliest");
   const [time, setTime] = useState("");
   const [offset, setOffset] = useState("");
   const fields = (
     <>
+      {partitions.length > 1 && (
+        <Field label="Partition">
+          <Select
+            options={[["", "All"], ...partitions.map(({ partition }) => `${partition}`)]}
+            value={partition}
+            onChange={setPartition}
+          />
+        </Field>
+      )}
       <div class="field">
         <span>{label}</span>
         <Choice label={label} options={TARGETS} value={target} onChange={setTarget} />
@@ -57,18 +71,17 @@ export function usePosition(
     "Timestamp": time === "" ? null : { time: new Date(time).toISOString() },
     "Offset": /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
   };
-  return { fields, position: positions[target] };
+  const scope = { topic, partition: partition === "" ? undefined : Number(partition) };
+  const body = positions[target] && { ...scope, ...positions[target] };
+  return { fields, body, preview: useDryRun(apiPath(path), body) };
 }
 
-/** Posts the body with `dryRun` whenever it changes. Both fields are `null` until the response arrives. */
-export function useDryRun<T>(
-  path: string,
-  body: object | null,
-): { value: T | null; problem: string | null } {
-  const [state, setState] = useState<{ value: T | null; problem: string | null }>({
-    value: null,
-    problem: null,
-  });
+/** The result of a dry run. Both fields are `null` until the response arrives. */
+type DryRun<T> = { value: T | null; problem: string | null };
+
+/** Posts the body with `dryRun` whenever it changes. */
+function useDryRun<T>(path: string, body: object | null): DryRun<T> {
+  const [state, setState] = useState<DryRun<T>>({ value: null, problem: null });
   useEffect(() => {
     setState({ value: null, problem: null });
     if (body === null) return;

@@ -4,16 +4,15 @@
  * @module
  */
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
+import { encodePath, type Query } from "../api/request.ts";
+import { useListener } from "./hooks.ts";
 
 /** A parsed route. */
 export interface Route {
   readonly path: readonly string[];
   readonly query: URLSearchParams;
 }
-
-/** Query parameters of a route. Empty and `undefined` values are omitted. */
-export type RouteQuery = Record<string, string | number | readonly string[] | undefined>;
 
 /** Parses a URL fragment. */
 export function parseRoute(hash: string): Route {
@@ -33,14 +32,8 @@ function decode(part: string): string {
 }
 
 /** Returns the URL fragment of a route. The inverse of {@link parseRoute}. */
-export function linkTo(path: readonly string[], query: RouteQuery = {}): string {
-  const search = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) {
-    if (value === undefined || value === "") continue;
-    for (const each of typeof value === "object" ? value : [value]) search.append(name, `${each}`);
-  }
-  const text = search.toString();
-  return `#/${path.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
+export function linkTo(path: readonly string[], query: Query = {}): string {
+  return `#/${encodePath(path, query)}`;
 }
 
 /** Navigates to a URL. With `isSmallChange`, it replaces the current history entry instead of adding one. */
@@ -54,10 +47,6 @@ export function go(address: string, { isSmallChange = false } = {}): void {
 /** Returns the current route, and rerenders when it changes. */
 export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
-    const update = () => setHash(location.hash);
-    globalThis.addEventListener("hashchange", update);
-    return () => globalThis.removeEventListener("hashchange", update);
-  }, []);
+  useListener(globalThis, "hashchange", () => setHash(location.hash));
   return parseRoute(hash);
 }

@@ -33,13 +33,10 @@ export function aclEntryOf(
 /** Summarizes a user's ACLs in one line: `read, write topics shop.*`. */
 export function aclsText(acls: readonly AclBinding[]): string {
   if (acls.some((acl) => isSame(acl, SUPERUSER))) return "superuser";
-  const byTarget = new Map<string, string[]>();
-  for (const acl of acls) {
-    const target = targetText(acl);
-    byTarget.set(target, [...byTarget.get(target) ?? [], acl.operation]);
-  }
-  return [...byTarget].map(([target, operations]) => `${operations.join(", ")} ${target}`)
-    .join("; ") || "none";
+  const texts = [...Map.groupBy(acls, targetText)].map(([target, same]) =>
+    `${same.map(({ operation }) => operation).join(", ")} ${target}`
+  );
+  return texts.join("; ") || "none";
 }
 
 /** Formats the resource pattern of an ACL: `all topics`, `topics shop.*`, `group billing`. */

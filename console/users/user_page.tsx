@@ -7,24 +7,18 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { OPERATIONS, RESOURCES } from "../../server/common/acls.ts";
-import {
-  type AclBinding,
-  apiPath,
-  asRequestError,
-  request,
-  usePolled,
-  type User,
-} from "../api/mod.ts";
+import { type AclBinding, apiPath, request, usePolled, type User } from "../api/mod.ts";
 import {
   DeleteDialog,
-  Dialog,
   Field,
-  Icon,
+  IconButton,
   Input,
   ItemPage,
   Notice,
+  RequestDialog,
   Select,
   Table,
+  useAction,
 } from "../ui/mod.ts";
 import { aclEntryOf, isSame, targetText } from "./acls.ts";
 
@@ -34,17 +28,13 @@ const REFRESH_MS = 10_000;
 export function UserPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<User>(apiPath(["users", name]), REFRESH_MS);
   const [dialog, setDialog] = useState<"password" | "remove" | null>(null);
-  const [problem, setProblem] = useState<string | null>(null);
   const close = () => setDialog(null);
-  const alterAcls = async (change: { add?: AclBinding[]; remove?: AclBinding[] }) => {
-    try {
+  const { problem, run: alterAcls } = useAction(
+    async (change: { add?: AclBinding[]; remove?: AclBinding[] }) => {
       await request(apiPath(["users", name, "acls"]), { method: "POST", body: change });
-      setProblem(null);
       polled.refresh();
-    } catch (error) {
-      setProblem(asRequestError(error).message);
-    }
-  };
+    },
+  );
   return (
     <ItemPage
       name={name}
@@ -60,8 +50,8 @@ export function UserPage({ name }: { name: string }): JSX.Element {
       {({ acls }) => (
         <div class="scroll">
           {problem !== null && <Notice isWarning>{problem}</Notice>}
-          <AclTable acls={acls} onRemove={(acl) => void alterAcls({ remove: [acl] })} />
-          <NewAcl acls={acls} onAdd={(acl) => void alterAcls({ add: [acl] })} />
+          <AclTable acls={acls} onRemove={(acl) => alterAcls({ remove: [acl] })} />
+          <NewAcl acls={acls} onAdd={(acl) => alterAcls({ add: [acl] })} />
           {dialog === "password" && <PasswordDialog name={name} onClose={close} />}
           {dialog === "remove" && (
             <DeleteDialog
@@ -84,14 +74,11 @@ function AclTable(
 ): JSX.Element {
   if (acls.length === 0) return <p class="quiet">This user has no ACLs.</p>;
   const revoke = (acl: AclBinding) => (
-    <button
-      type="button"
-      class="plain icon-only"
-      aria-label={`Revoke: ${acl.operation} ${targetText(acl)}`}
+    <IconButton
+      icon="close"
+      label={`Revoke: ${acl.operation} ${targetText(acl)}`}
       onClick={() => onRemove(acl)}
-    >
-      <Icon name="close" />
-    </button>
+    />
   );
   return (
     <Table
@@ -138,16 +125,14 @@ function NewAcl(
 
 function PasswordDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
   const [password, setPassword] = useState("");
-  const change = async () => {
-    await request(apiPath(["users", name]), { method: "PUT", body: { password } });
-    onClose();
-  };
   return (
-    <Dialog
+    <RequestDialog
       title={`New password for ${name}`}
       action="Change password"
       onClose={onClose}
-      onSubmit={change}
+      method="PUT"
+      path={["users", name]}
+      body={{ password }}
     >
       <Field label="Password" hint="Sessions that used the old password are closed.">
         <Input
@@ -159,6 +144,6 @@ function PasswordDialog({ name, onClose }: { name: string; onClose: () => void }
           onText={setPassword}
         />
       </Field>
-    </Dialog>
+    </RequestDialog>
   );
 }

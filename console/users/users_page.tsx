@@ -10,9 +10,8 @@ import { useRef, useState } from "preact/hooks";
 import { apiPath, request, type UserPage } from "../api/mod.ts";
 import { Dialog, Empty, Field, go, Icon, Input, linkTo, ListView, Select } from "../ui/mod.ts";
 import { aclsText, COMMON_ACLS } from "./acls.ts";
+import { ANONYMOUS } from "../../server/common/acls.ts";
 
-/** The principal of unauthenticated clients. */
-const ANONYMOUS = "anonymous";
 const SOURCE = { path: "users", itemsOf: ({ users }: UserPage) => users, onRead: () => {} };
 
 /** Lists the users with their ACLs. */
@@ -48,20 +47,13 @@ export function UsersPage(): JSX.Element {
         </Empty>
       }
     >
-      {isCreating && (
-        <CreateUserDialog
-          onClose={() => setCreating(false)}
-          onCreated={(name) => go(linkTo(["users", name]))}
-        />
-      )}
+      {isCreating && <CreateUserDialog onClose={() => setCreating(false)} />}
     </ListView>
   );
 }
 
 /** The dialog that creates a user. */
-function CreateUserDialog(
-  { onClose, onCreated }: { onClose: () => void; onCreated: (name: string) => void },
-): JSX.Element {
+function CreateUserDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
   const [preset, setPreset] = useState("None");
@@ -78,7 +70,7 @@ function CreateUserDialog(
     if (add.length > 0) {
       await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } });
     }
-    onCreated(name);
+    go(linkTo(["users", name]));
   };
   return (
     <Dialog title="New user" action="Create" onClose={onClose} onSubmit={create}>
