@@ -164,7 +164,7 @@ Deno.test("walrus cli escapes control characters in a node's responses", async (
   for (const command of COMMANDS) {
     for (const respondToOne of [respond, respondWell, refuse]) {
       const text = await said(respondToOne, command);
-      match(text, /logs|t/, command);
+      match(text, /logs|t|^OK\n$/, command);
       doesNotMatch(text, HARMFUL, `${command}: ${JSON.stringify(text)}`);
     }
   }

@@ -281,6 +281,7 @@ async function useConsole(
     await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
     await button.waitFor();
     await page.getByRole("link", { name: "packers" }).click();
+    await page.getByRole("heading", { name: "Dead letters" }).waitFor();
     await row("rejected by an operator").getByRole("button", { name: "Redrive…" }).click();
     await dialog.getByRole("button", { name: "Redrive message" }).click();
     await page.getByRole("heading", { name: "Dead letters" }).waitFor({ state: "detached" });
