@@ -16,8 +16,7 @@ import type { BackgroundJob } from "../server/common/mod.ts";
 import { formatAddress, isLoopback, type Logger } from "../world/mod.ts";
 import {
   bootId,
-  ConsoleLogger,
-  JsonLogger,
+  LineLogger,
   LogFile,
   RealClock,
   RealNetwork,
@@ -291,8 +290,8 @@ interface Log {
 function openLog(plan: ServePlan): Log {
   const logFile = openLogFile(plan.logFile);
   const sink = logFile?.sink ?? unblockedStderrSink();
-  const options = { threshold: plan.logThreshold, sink, clock: new RealClock() };
-  const logger = plan.logFormat === "json" ? new JsonLogger(options) : new ConsoleLogger(options);
+  const { logFormat: format, logThreshold: threshold } = plan;
+  const logger = new LineLogger({ threshold, format, sink, clock: new RealClock() });
   return { logger, logFile, auditLog: openLogFile(plan.auditLog) };
 }
 
@@ -307,5 +306,5 @@ function openLogFile(path: string | null): LogFile | null {
 
 /** Creates the audit logger. Programs parse its output, so it is always JSON and ignores `WALRUS_LOG`. */
 function auditLoggerTo({ sink }: LogFile): Logger {
-  return new JsonLogger({ threshold: "info", sink, clock: new RealClock() });
+  return new LineLogger({ format: "json", threshold: "info", sink, clock: new RealClock() });
 }

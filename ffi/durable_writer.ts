@@ -54,7 +54,7 @@ export class DurableWriter {
       "the write must be within its buffer",
     );
     this.#bytes = buffer;
-    return this.#note(
+    return this.#decodeResult(
       this.#library.symbols.walrus_writer_start(
         this.#pointer,
         directFd ?? -1,
@@ -71,12 +71,12 @@ export class DurableWriter {
   /** Polls the in-flight write without blocking. */
   result(): DurableResult {
     assert(this.#bytes !== null, "a write must be in flight");
-    return this.#note(this.#library.symbols.walrus_writer_result(this.#pointer));
+    return this.#decodeResult(this.#library.symbols.walrus_writer_result(this.#pointer));
   }
 
   /** Waits for the in-flight write to complete. Occupies a runtime thread until then. */
   async finished(): Promise<DurableResult> {
-    return this.#note(await this.#library.symbols.walrus_writer_wait(this.#pointer));
+    return this.#decodeResult(await this.#library.symbols.walrus_writer_wait(this.#pointer));
   }
 
   close(): void {
@@ -85,7 +85,7 @@ export class DurableWriter {
     this.#pointer = null;
   }
 
-  #note(result: number): DurableResult {
+  #decodeResult(result: number): DurableResult {
     if (result === RUNNING) return "running";
     this.#bytes = null;
     if (result === 0) return "done";

@@ -73,15 +73,19 @@ export class NativeConnection implements Connection, DirectConnection {
 
   read(into: Uint8Array): Promise<number | null> {
     if (this.#fd < 0) return END;
-    return new Promise((resolve, reject) => this.#begin(into, resolve, reject));
+    return new Promise((resolve, reject) => this.#startRead(into, resolve, reject));
   }
 
   receive(into: Uint8Array, onReceived: (count: number | null) => void): void {
     if (this.#fd < 0) return this.#reactor.nextTurn(() => onReceived(null));
-    this.#begin(into, onReceived, null);
+    this.#startRead(into, onReceived, null);
   }
 
-  #begin(into: Uint8Array, resolve: PendingRead["resolve"], reject: PendingRead["reject"]): void {
+  #startRead(
+    into: Uint8Array,
+    resolve: PendingRead["resolve"],
+    reject: PendingRead["reject"],
+  ): void {
     assertLocal(this.#read === null, "only one read may be pending");
     this.#read = { into: into as Uint8Array<ArrayBuffer>, resolve, reject };
     if (this.#isReadable) this.#reactor.nextTurn(this.#receive);
@@ -115,7 +119,7 @@ export class NativeConnection implements Connection, DirectConnection {
   write(bytes: Uint8Array): Promise<void> {
     assertLocal(this.#write === null, "only one write may be pending");
     assertLocal(bytes.length <= WRITE_BYTES_MAX, "a write must be smaller than 2 GiB");
-    if (this.#fd < 0) return Promise.reject(this.#broken("the socket is closed"));
+    if (this.#fd < 0) return Promise.reject(this.#closedError());
     const sent = this.#send(bytes as Uint8Array<ArrayBuffer>, 0);
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));
     // Only the first write of a turn resolves immediately. This lets later writes be coalesced, and keeps a write loop
@@ -126,7 +130,7 @@ export class NativeConnection implements Connection, DirectConnection {
     if (isFirst && sent === bytes.length) return DONE;
     return new Promise((resolve, reject) => {
       this.#write = { bytes: bytes as Uint8Array<ArrayBuffer>, at: sent, resolve, reject };
-      if (sent === bytes.length) this.#reactor.nextTurn(this.#continue);
+      if (sent === bytes.length) this.#reactor.nextTurn(this.#resumeWrite);
     });
   }
 
@@ -140,7 +144,7 @@ export class NativeConnection implements Connection, DirectConnection {
     const write = this.#write;
     this.#read = this.#write = null;
     read?.resolve(null);
-    write?.reject(this.#broken("the socket is closed"));
+    write?.reject(this.#closedError());
   }
 
   readonly #onReady = (events: number): void => {
@@ -158,7 +162,7 @@ export class NativeConnection implements Connection, DirectConnection {
       if ((events & ~(WRITABLE | READABLE)) !== 0) this.#hasEnded = true;
       if (this.#read !== null) this.#receive();
     }
-    if (this.#write !== null && (events & ~READABLE) !== 0) this.#continue();
+    if (this.#write !== null && (events & ~READABLE) !== 0) this.#resumeWrite();
   }
 
   readonly #receive = (): void => {
@@ -181,7 +185,7 @@ export class NativeConnection implements Connection, DirectConnection {
     else read.resolve(count === 0 && read.into.length === 0 ? 0 : null);
   };
 
-  readonly #continue = (): void => {
+  readonly #resumeWrite = (): void => {
     const write = this.#write;
     if (write === null) return;
     const sent = this.#send(write.bytes, write.at);
@@ -204,8 +208,11 @@ export class NativeConnection implements Connection, DirectConnection {
     return errorFrom(result, `Connection with ${this.remote} failed`);
   }
 
-  #broken(reason: string): NetworkError {
-    return new NetworkError("Other", `Connection with ${this.remote} failed: ${reason}.`);
+  #closedError(): NetworkError {
+    return new NetworkError(
+      "Other",
+      `Connection with ${this.remote} failed: the socket is closed.`,
+    );
   }
 }
 
@@ -225,21 +232,7 @@ export function watchOrClose(reactor: Reactor, fd: number, onReady: ReadyHandler
  * @param action The failed operation, used as the message prefix.
  */
 export function errorFrom(result: number, action: string): NetworkError {
-  if (result <= UNKNOWN_HOST) {
-    return new NetworkError("AddressNotAvailable", `${action}: unknown host.`);
-  }
-  const [name, reason] = getSystemErrorMap().get(result) ??
-    [errnoName(-result), `errno ${-result}`];
-  switch (name) {
-    case "EADDRINUSE":
-      return networkErrorOf("AddressInUse", action);
-    case "EADDRNOTAVAIL":
-      return networkErrorOf("AddressNotAvailable", action);
-    case "ECONNREFUSED":
-      return networkErrorOf("Refused", action);
-    case "ETIMEDOUT":
-      return new NetworkError("Timeout", `${action}: timed out.`);
-    default:
-      return new NetworkError("Other", `${action}: ${reason} (${name}).`);
-  }
+  if (result <= UNKNOWN_HOST) return networkErrorOf(action, { code: "ENOTFOUND" });
+  const [code, text] = getSystemErrorMap().get(result) ?? [errnoName(-result), `errno ${-result}`];
+  return networkErrorOf(action, { code, reason: `${text} (${code})` });
 }

@@ -57,13 +57,13 @@ export class NativeNetwork implements Network {
   async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
     const action = `Can't connect to ${formatAddress(address)}`;
     const deadlineMs = this.#clock.nowMs() + timeoutMs;
-    const found = await this.#within(timeoutMs, this.#find(address));
+    const found = await this.#withTimeout(timeoutMs, this.#resolveHost(address));
     let result: number | "late" = found === "late" ? found : found.count;
     for (let index = 0; found !== "late" && index < found.count; index++) {
       const at = index * ADDRESS_BYTES;
       // ⛔ Divide the timeout among the addresses. A stale DNS record must leave time to try the others.
       const shareMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
-      const next = await this.#reach(found.addresses.subarray(at, at + ADDRESS_BYTES), shareMs);
+      const next = await this.#connectTo(found.addresses.subarray(at, at + ADDRESS_BYTES), shareMs);
       if (typeof next === "object") return next;
       // Report "connection refused" only if every address refuses.
       const isRefused = next !== "late" && errorFrom(next, action).code === "Refused";
@@ -73,7 +73,7 @@ export class NativeNetwork implements Network {
     throw new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`);
   }
 
-  async #within<T>(timeoutMs: number, work: Promise<T>): Promise<T | "late"> {
+  async #withTimeout<T>(timeoutMs: number, work: Promise<T>): Promise<T | "late"> {
     const { promise: late, resolve: giveUp } = Promise.withResolvers<"late">();
     const timer = this.#clock.after(Math.max(0, timeoutMs), () => giveUp("late"));
     try {
@@ -84,7 +84,7 @@ export class NativeNetwork implements Network {
   }
 
   /** Resolves a host name on a thread, because DNS may block. `count` is the number of addresses, or an error < 0. */
-  async #find(
+  async #resolveHost(
     address: Address,
   ): Promise<{ host: Uint8Array; addresses: Uint8Array<ArrayBuffer>; count: number }> {
     const host = terminated(address.host);
@@ -96,7 +96,7 @@ export class NativeNetwork implements Network {
   }
 
   /** Returns the connection, a negative errno, or `"late"`. */
-  async #reach(
+  async #connectTo(
     address: Uint8Array<ArrayBuffer>,
     timeoutMs: number,
   ): Promise<NativeConnection | number | "late"> {
@@ -106,7 +106,7 @@ export class NativeNetwork implements Network {
     if (fd < 0) return fd;
     const { promise: settled, resolve } = Promise.withResolvers<void>();
     const unwatch = watchOrClose(this.#reactor, fd, () => resolve());
-    const outcome = await this.#within(timeoutMs, settled);
+    const outcome = await this.#withTimeout(timeoutMs, settled);
     unwatch();
     const error = outcome === "late" ? 0 : sockets.walrus_socket_error(fd);
     if (outcome !== "late" && error === 0) {

@@ -73,22 +73,6 @@ export class Shim {
     return this.#library.symbols.walrus_crc32c(bytes as Uint8Array<ArrayBuffer>, start, end, seed);
   };
 
-  /** Table-driven variant of {@link crc32c}, for tests and for CPUs without the instruction. */
-  readonly crc32cSoftware = (
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    seed: number,
-  ): number => {
-    this.#check(bytes, start, end);
-    return this.#library.symbols.walrus_crc32c_software(
-      bytes as Uint8Array<ArrayBuffer>,
-      start,
-      end,
-      seed,
-    );
-  };
-
   /** Opens a ring with `entries` submission slots, or returns the reason why the kernel rejected it. */
   openRing(entries: number): { ok: true; ring: Ring } | { ok: false; reason: string } {
     const errno = new Int32Array(1);
@@ -131,14 +115,13 @@ export class Shim {
     copy(target as Uint8Array<ArrayBuffer>, at, source as Uint8Array<ArrayBuffer>, source.length);
   }
 
-  /** Allocates blocks for `[offset, offset + length)` of a file, and extends the file if necessary. */
-  async reserve(
-    fd: number,
-    offset: number,
-    length: number,
-  ): Promise<{ ok: true } | { ok: false; error: string }> {
+  /**
+   * Allocates blocks for `[offset, offset + length)` of a file, and extends the file if necessary.
+   * Returns `null`, or the name of the system error.
+   */
+  async reserve(fd: number, offset: number, length: number): Promise<string | null> {
     const errno = await this.#library.symbols.walrus_fallocate(fd, offset, length);
-    return errno === 0 ? { ok: true } : { ok: false, error: errnoName(errno) };
+    return errno === 0 ? null : errnoName(errno);
   }
 
   /** Makes writes that exceed `ulimit -f` fail with EFBIG instead of killing the process. */

@@ -29,7 +29,6 @@ export const SYMBOLS = {
   walrus_fallocate: { parameters: ["i32", "f64", "f64"], result: "i32", nonblocking: true },
   walrus_survive_size_limit: { parameters: [], result: "void" },
   walrus_crc32c: { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" },
-  walrus_crc32c_software: { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" },
 } as const satisfies Deno.ForeignLibraryInterface;
 
 /** The loaded library. */

@@ -22,7 +22,14 @@ import { broadcastHeartbeat, checkQuorum, handleHeartbeat } from "./heartbeat.ts
 import { checkLimits, type CoreLimits, DEFAULT_LIMITS, MAX_COMMAND_BYTES } from "./limits.ts";
 import { configurationOf, encodeConfiguration, type MembershipChange } from "./membership.ts";
 import { type ChangeResult, proposeChange } from "./membership_change.ts";
-import type { Completion, HardState, Message, Persist, Ready } from "./messages.ts";
+import {
+  type Completion,
+  type HardState,
+  isFromLeader,
+  type Message,
+  type Persist,
+  type Ready,
+} from "./messages.ts";
 import { entryBytes } from "./raft_log.ts";
 import { confirmReads, handleRead, handleReadRequest } from "./read_index.ts";
 import {
@@ -163,57 +170,34 @@ export class RaftCore {
   /** Handles a higher term. Returns whether the message itself should be processed. */
   #handleHigherTerm(message: Message): boolean {
     const state = this.#state;
-    switch (message.type) {
-      case "VoteRequest":
-        if (isLeaseHeld(state, message)) {
-          const isKept = message.preVote && state.config.voters.includes(message.from);
-          if (isKept) this.#ignoredPreVotes.set(message.from, message);
-          return false;
-        }
-        if (message.preVote) return true;
-        state.becomeFollower(message.term, NO_NODE);
-        return true;
-      case "VoteReply":
-        // A granted pre-vote carries the next term, which no node has entered yet.
-        if (message.preVote && message.granted) return message.term === state.term + 1;
-        state.becomeFollower(message.term, NO_NODE);
-        return true;
-      case "AppendRequest":
-      case "Heartbeat":
-      case "SnapshotChunk":
-        state.becomeFollower(message.term, message.from);
-        return true;
-      default:
-        state.becomeFollower(message.term, NO_NODE);
-        return true;
+    if (message.type === "VoteRequest") {
+      if (isLeaseHeld(state, message)) {
+        const isKept = message.preVote && state.config.voters.includes(message.from);
+        if (isKept) this.#ignoredPreVotes.set(message.from, message);
+        return false;
+      }
+      if (message.preVote) return true;
+    } else if (message.type === "VoteReply" && message.preVote && message.granted) {
+      // A granted pre-vote carries the next term, which no node has entered yet.
+      return message.term === state.term + 1;
     }
+    state.becomeFollower(message.term, isFromLeader(message) ? message.from : NO_NODE);
+    return true;
   }
 
   #replyToOldTerm(message: Message): void {
-    const state = this.#state;
-    switch (message.type) {
-      case "AppendRequest":
-      case "Heartbeat":
-      case "SnapshotChunk":
-        // The sender is a stale leader, or this node raised its term while it was isolated. Send the higher term to the
-        // leader. Otherwise this node could never rejoin, because nodes with a lease ignore its vote requests.
-        return state.send({
-          type: "AppendReply",
-          to: message.from,
-          rejected: true,
-          index: 0,
-          hintIndex: 0,
-          hintTerm: 0,
-        });
-      case "VoteRequest":
-        // This reply only reports the higher term. The sender may already be a candidate in that term, and would count
-        // a rejected vote against its election. The reply therefore rejects a pre-vote, which a candidate ignores.
-        return state.send({ type: "VoteReply", to: message.from, preVote: true, granted: false });
-      case "ReadReply":
-        // An index that a former leader confirmed as committed is still committed.
-        return this.#grantRead(message.requestId, message.index);
-      default:
-        return;
+    const state = this.#state, to = message.from;
+    if (isFromLeader(message)) {
+      // The sender is a stale leader, or this node raised its term while it was isolated. Send the higher term to the
+      // leader. Otherwise this node could never rejoin, because nodes with a lease ignore its vote requests.
+      state.send({ type: "AppendReply", to, rejected: true, index: 0, hintIndex: 0, hintTerm: 0 });
+    } else if (message.type === "VoteRequest") {
+      // This reply only reports the higher term. The sender may already be a candidate in that term, and would count
+      // a rejected vote against its election. The reply therefore rejects a pre-vote, which a candidate ignores.
+      state.send({ type: "VoteReply", to, preVote: true, granted: false });
+    } else if (message.type === "ReadReply") {
+      // An index that a former leader confirmed as committed is still committed.
+      this.#grantRead(message.requestId, message.index);
     }
   }
 

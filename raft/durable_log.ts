@@ -84,11 +84,14 @@ const SNAPSHOT_RECORD_BYTES = 512 * 1024;
 const FULL_DISK_RETRY_MS = 500;
 const READ_BYTES = 4 * 1024 * 1024;
 
+/** The part of a `Persist` that is stored. */
+type Stored = Omit<Persist, "completion">;
+
 /** One `Persist` that is being written. */
 interface PendingWrite {
   /** The batches to append, in order. The last one contains the `Persist` itself, and the others snapshot chunks. */
   readonly batches: readonly RecordBatch[];
-  readonly persist: Persist;
+  readonly persist: Stored;
   /** Index of the first entry's record in the last batch. */
   readonly firstEntryRecord: number;
   resolve(): void;
@@ -142,11 +145,6 @@ export class DurableRaftLog {
     return { log: durable, state: await durable.#recover() };
   }
 
-  /** Number of records in the log. */
-  get records(): number {
-    return this.#log.endPosition - this.#log.startPosition;
-  }
-
   /**
    * Whether a snapshot is still being written. The caller must not take another snapshot meanwhile. Otherwise, on a
    * full disk, unwritten snapshots would accumulate and exhaust memory.
@@ -158,13 +156,7 @@ export class DurableRaftLog {
   /** Writes the initial state of a new group to an empty log. */
   begin(state: RestoredState): Promise<void> {
     assert(this.#log.endPosition === 0 && state.snapshot === null, "a new group's log is empty");
-    const last = state.entries[state.entries.length - 1]!;
-    return this.persist({
-      hardState: state.hardState,
-      entries: state.entries,
-      snapshot: null,
-      completion: { term: last.term, index: last.index, indexTerm: last.term },
-    });
+    return this.persist({ ...state, snapshot: null });
   }
 
   /**
@@ -173,7 +165,7 @@ export class DurableRaftLog {
    *
    * @throws {StoreFailedError | LogClosedError}
    */
-  persist(persist: Persist): Promise<void> {
+  persist(persist: Stored): Promise<void> {
     if (this.#closed) return Promise.reject(new LogClosedError("The Raft log is closed."));
     return new Promise((resolve, reject) => {
       const pending = { ...this.#encode(persist), persist, resolve, reject };
@@ -190,7 +182,7 @@ export class DurableRaftLog {
     this.#fail(new LogClosedError("The Raft log was closed before the write was durable."));
   }
 
-  #encode(persist: Persist): { batches: RecordBatch[]; firstEntryRecord: number } {
+  #encode(persist: Stored): { batches: RecordBatch[]; firstEntryRecord: number } {
     const batches: RecordBatch[] = [];
     const builder = this.#builder;
     builder.clear();
@@ -291,10 +283,8 @@ export class DurableRaftLog {
   }
 
   #fail(error: unknown): void {
-    const pendingWrites = this.#pendingWrites;
-    this.#pendingWrites = [];
     this.#closed = true;
-    for (const pending of pendingWrites) pending.reject(error);
+    for (const pending of this.#pendingWrites.splice(0)) pending.reject(error);
   }
 
   *#snapshotRecordsOf({ data, index }: Snapshot): Generator<Uint8Array> {
@@ -361,7 +351,6 @@ export async function beginWithSnapshot(
     hardState: { term: 1, vote: NO_NODE, committed: 1 },
     entries: [],
     snapshot: { snapshot, installed: true, keepFrom: 2 },
-    completion: { term: 1, index: 1, indexTerm: 1 },
   });
 }
 

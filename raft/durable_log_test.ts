@@ -171,7 +171,8 @@ Deno.test("DurableRaftLog trims the log after a snapshot, up to the entries that
     await log.persist(writer.next({ kind: "compact", back: 3, size: 1000 }));
   }
   await Promise.resolve();
-  assert.ok(log.records < 120, `${log.records} records are left`);
+  const { length } = store.logs.get(RAFT_LOG_NAME)!.records;
+  assert.ok(length < 120, `${length} records are left`);
   assert.deepEqual(await reopen(store), writer.state);
 });
 

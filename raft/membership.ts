@@ -186,27 +186,24 @@ export class ConfigHistory {
 
   /** The active configuration. */
   get current(): Configuration {
-    return this.#configEntries[this.#configEntries.length - 1]!.config;
+    return this.#configEntries.at(-1)!.config;
   }
   /** The index of the active configuration's entry. */
   get index(): number {
-    return this.#configEntries[this.#configEntries.length - 1]!.index;
+    return this.#configEntries.at(-1)!.index;
   }
 
   /** The configuration that applied at `index`. */
   at(index: number): Configuration {
-    for (let i = this.#configEntries.length - 1; i >= 0; i--) {
-      if (this.#configEntries[i]!.index <= index) return this.#configEntries[i]!.config;
-    }
-    assert(false, `the configuration at entry ${index} is retained`);
+    const found = this.#configEntries.findLast((entry) => entry.index <= index);
+    assert(found !== undefined, `the configuration at entry ${index} is retained`);
+    return found.config;
   }
 
   /** The configuration that applied at `index`, and all later ones. */
   since(index: number): Configuration[] {
     return this.#configEntries
-      .filter((_, i) =>
-        i === this.#configEntries.length - 1 || this.#configEntries[i + 1]!.index > index
-      )
+      .filter((_, i, all) => (all[i + 1]?.index ?? Infinity) > index)
       .map(({ config }) => config);
   }
 

@@ -93,7 +93,7 @@ export function isDurabilityClaim(message: Uint8Array): boolean {
 
 /** Encodes a message in a new buffer. */
 export function encodeMessage(message: Message): Uint8Array {
-  const writer = new ByteWriter(64 + payloadBytes(message));
+  const writer = new ByteWriter();
   writer.u8(FORMAT).u8(TYPES.indexOf(message.type) + 1);
   writer.u32(message.from).u32(message.to).u64(message.term);
   // Unchecked cast: TypeScript cannot correlate a tag with its fields.
@@ -132,12 +132,6 @@ export function decodeMessage(bytes: Uint8Array): Message {
   if (message.type === "SnapshotChunk") checkSnapshotChunk(message);
   if (message.type !== "AppendRequest") return message;
   return { ...message, entries: checkedEntries(message) };
-}
-
-function payloadBytes(message: Message): number {
-  if (message.type === "SnapshotChunk") return message.data.length + 64;
-  if (message.type !== "AppendRequest") return 0;
-  return message.entries.reduce((sum, { data }) => sum + data.length + 13, 0);
 }
 
 function checkSnapshotChunk(chunk: SnapshotChunk): void {

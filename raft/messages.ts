@@ -134,6 +134,11 @@ export type Message =
   | ReadRequest
   | ReadReply;
 
+/** Whether only the leader of the message's term can have sent it. */
+export function isFromLeader({ type }: Message): boolean {
+  return type === "AppendRequest" || type === "Heartbeat" || type === "SnapshotChunk";
+}
+
 /**
  * Identifies a write. The driver passes it to `RaftCore.onPersisted` when the write is durable. It prevents this ABA
  * problem:

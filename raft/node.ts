@@ -335,21 +335,16 @@ export class RaftNode {
    * @throws {BusyError | CommandTooLargeError} the command was not appended
    */
   propose(command: Uint8Array, options: WaitOptions): Promise<Applied> {
-    if (this.#stopped) return Promise.reject(this.#stoppedError());
-    if (this.#core.role !== "leader") {
-      return Promise.reject(new NotRaftLeaderError(this.#core.leader));
-    }
-    if (command.length > MAX_COMMAND_BYTES) {
-      return Promise.reject(
-        new CommandTooLargeError(
-          `The command size of ${command.length} bytes exceeds the limit of ${MAX_COMMAND_BYTES}.`,
-        ),
-      );
-    }
-    if (this.#proposals.size + this.#queue.length >= MAX_WAITING_PROPOSALS) {
-      return Promise.reject(busy(`${MAX_WAITING_PROPOSALS} proposals are pending`));
-    }
     return new Promise((resolve, reject) => {
+      this.#requireLeader();
+      if (command.length > MAX_COMMAND_BYTES) {
+        throw new CommandTooLargeError(
+          `The command size of ${command.length} bytes exceeds the limit of ${MAX_COMMAND_BYTES}.`,
+        );
+      }
+      if (this.#proposals.size + this.#queue.length >= MAX_WAITING_PROPOSALS) {
+        throw busy(`${MAX_WAITING_PROPOSALS} proposals are pending`);
+      }
       const deadlineMs = this.#deadline(options);
       this.#queue.push({ command, deadlineMs, resolve, reject });
       this.#schedule();
@@ -409,10 +404,7 @@ export class RaftNode {
    * if `isWanted` returns false when the change is about to be proposed.
    */
   promote(id: number, options: WaitOptions & { isWanted?: () => boolean }): Promise<void> {
-    return this.#changeMembership({ promote: [id] }, {
-      ...options,
-      isDone: (config) => config.voters.includes(id),
-    });
+    return this.replaceVoters({ promote: [id], demote: [] }, options);
   }
 
   /** Leader only: promotes learners and demotes voters in one change. Throws the same errors as `promote`. */
@@ -504,27 +496,24 @@ export class RaftNode {
 
   /** Stops the node and rejects all pending calls. Does not close the store. */
   stop(): Promise<void> {
-    if (!this.#stopped) {
-      this.#shutDown(new RaftStoppedError(`Raft was stopped on node ${this.#options.id}.`));
-      // Pending writes may still become durable, but this is not reported.
-      this.#durable.close();
-    }
+    if (!this.#stopped) this.#shutDown();
     return Promise.resolve();
   }
 
-  #shutDown(reason: Error): void {
+  #shutDown(): void {
+    const reason = this.#stoppedError();
     this.#stopped = true;
     this.#tick?.cancel();
     this.#campaignTimer?.cancel();
     const unknown = new OutcomeUnknownError(
       `${reason.message} The command may or may not be committed.`,
     );
-    const queue = this.#queue;
-    this.#queue = [];
-    for (const proposal of queue) proposal.reject(new NotRaftLeaderError(null));
+    for (const proposal of this.#queue.splice(0)) proposal.reject(new NotRaftLeaderError(null));
     this.#proposals.rejectAll(unknown);
     this.#reads.rejectAll(reason);
     this.#conditions.rejectAll(reason);
+    // Pending writes may still become durable, but this is not reported.
+    this.#durable.close();
   }
 
   #stoppedError(): Error {
@@ -596,22 +585,17 @@ export class RaftNode {
 
   #proposeQueued(): void {
     if (this.#queue.length === 0) return;
-    const queue = this.#queue;
-    this.#queue = [];
+    const queue = this.#queue.splice(0);
     // Copy the commands. The log retains them for a long time, and a view would pin its entire underlying buffer.
     const proposal = this.#core.propose(copyToSharedBuffer(queue.map(({ command }) => command)));
     if (proposal.ok) {
-      queue.forEach(({ deadlineMs, resolve, reject }, i) =>
-        this.#proposals.add(proposal.firstIndex + i, {
-          term: proposal.term,
-          deadlineMs,
-          resolve,
-          reject,
-        })
-      );
-      return;
+      const { firstIndex, term } = proposal;
+      for (const [i, { deadlineMs, resolve, reject }] of queue.entries()) {
+        this.#proposals.add(firstIndex + i, { term, deadlineMs, resolve, reject });
+      }
+    } else {
+      for (const { reject } of queue) reject(rejectedProposal(proposal.reason, this.#core));
     }
-    for (const { reject } of queue) reject(rejectedProposal(proposal.reason, this.#core));
   }
 
   #handle(ready: Ready): void {
@@ -720,8 +704,7 @@ export class RaftNode {
     this.#options.logger.log("error", "raft: stopped after a fatal error", {
       error: error.message,
     });
-    this.#shutDown(this.#stoppedError());
-    this.#durable.close();
+    this.#shutDown();
     this.#maybeReport();
   }
 

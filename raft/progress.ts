@@ -135,12 +135,7 @@ export class InflightWindow {
 
   /** Frees all messages that end at or before the acknowledged `index`. */
   freeTo(index: number): void {
-    let count = 0;
-    while (count < this.#messages.length && this.#messages[count]!.lastIndex <= index) {
-      this.#bytes -= this.#messages[count]!.bytes;
-      count++;
-    }
-    if (count > 0) this.#messages.splice(0, count);
+    while ((this.#messages[0]?.lastIndex ?? Infinity) <= index) this.freeOldest();
   }
 
   /** Frees the oldest message, which may have been lost. The reply to the next message reveals any loss. */

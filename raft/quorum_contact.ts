@@ -9,7 +9,7 @@
  */
 
 import type { RaftCore } from "./core.ts";
-import type { Message } from "./messages.ts";
+import { isFromLeader, type Message } from "./messages.ts";
 
 /** Options of {@link QuorumContact}. */
 export interface QuorumContactOptions {
@@ -52,10 +52,7 @@ export class QuorumContact {
     if (core.role !== "follower" || core.leader !== message.from || core.term !== message.term) {
       return;
     }
-    if (
-      message.type === "Heartbeat" || message.type === "AppendRequest" ||
-      message.type === "SnapshotChunk"
-    ) this.#recordContact(nowMs, core.term);
+    if (isFromLeader(message)) this.#recordContact(nowMs, core.term);
   }
 
   /** Called after the core has done any work. `nowMs` is the time before that work. */

@@ -69,9 +69,7 @@ export class RaftLog {
     return this.#baseIndex + this.#entries.length;
   }
   get lastTerm(): number {
-    return this.#entries.length > 0
-      ? this.#entries[this.#entries.length - 1]!.term
-      : this.#baseTerm;
+    return this.#entries.at(-1)?.term ?? this.#baseTerm;
   }
   get committed(): number {
     return this.#committed;
@@ -81,10 +79,6 @@ export class RaftLog {
   }
   get stable(): number {
     return this.#stable;
-  }
-  /** Number of entries in memory. */
-  get length(): number {
-    return this.#entries.length;
   }
 
   /** Returns the term at `index`, or `undefined` before the base and after the last entry. */

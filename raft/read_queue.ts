@@ -8,12 +8,10 @@
 import type { Random } from "../world/mod.ts";
 import type { RaftCore } from "./core.ts";
 import { RaftTimeoutError } from "./errors.ts";
+import type { Waiter } from "./waiting.ts";
 
-interface Reader {
-  resolve(index: number): void;
-  reject(error: Error): void;
-  readonly deadlineMs: number;
-}
+/** A call that waits for a read index. */
+type Reader = Waiter<number>;
 
 interface Request {
   readonly id: number;

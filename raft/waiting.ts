@@ -7,7 +7,8 @@
 
 import { OutcomeUnknownError, ProposalDroppedError, RaftTimeoutError } from "./errors.ts";
 
-interface Waiter<T> {
+/** A pending call. */
+export interface Waiter<T> {
   resolve(value: T): void;
   reject(error: Error): void;
   readonly deadlineMs: number;
@@ -22,17 +23,13 @@ export interface Applied {
 }
 
 /** A proposal that was not passed to the core yet. */
-export interface QueuedProposal {
+export interface QueuedProposal extends Waiter<Applied> {
   readonly command: Uint8Array;
-  readonly deadlineMs: number;
-  resolve(applied: Applied): void;
-  reject(error: Error): void;
 }
 
 /** Pending proposals, by the index of their entry. */
 export class ProposalWaiters {
   #byIndex = new Map<number, Waiter<Applied> & { readonly term: number }>();
-  #earliestDeadlineMs = Infinity;
 
   get size(): number {
     return this.#byIndex.size;
@@ -47,7 +44,6 @@ export class ProposalWaiters {
       ),
     );
     this.#byIndex.set(index, waiter);
-    this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, waiter.deadlineMs);
   }
 
   /** Settles the proposal that waits for this entry, if there is one. */
@@ -78,13 +74,8 @@ export class ProposalWaiters {
   }
 
   expire(nowMs: number): void {
-    if (nowMs < this.#earliestDeadlineMs) return;
-    this.#earliestDeadlineMs = Infinity;
     for (const [index, waiter] of this.#byIndex) {
-      if (waiter.deadlineMs > nowMs) {
-        this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, waiter.deadlineMs);
-        continue;
-      }
+      if (waiter.deadlineMs > nowMs) continue;
       this.#byIndex.delete(index);
       waiter.reject(
         new OutcomeUnknownError(

@@ -218,15 +218,11 @@ export class WalStore implements LogStore {
   }
   get stats(): StoreStats {
     const commit = this.#commit, { files } = this.#parts, eraser = this.#eraser;
-    const unusedBytes = () => this.unusedBytes;
     return {
       ...commit.counts,
       // Computed lazily, because it is expensive and frequent callers need only the counters.
       get fileBytes() {
         return files.totalBytes - files.holeBytes - eraser.returningBytes;
-      },
-      get unusedBytes() {
-        return unusedBytes();
       },
       files: files.count,
       coldLogs: this.#cold.count,

@@ -79,7 +79,7 @@ export class MalformedError extends Error {
   override readonly name = "MalformedError";
 }
 
-/** Writes a safe integer as 8 bytes. Read a negative one with {@link getI64}. */
+/** Writes a safe integer as 8 bytes, in two's complement if it is negative. */
 export function putU64(view: DataView, at: number, value: number): void {
   view.setUint32(at, wrapU32(value), true);
   view.setInt32(at + 4, asInt32(Math.floor(value / TWO_32)), true);
@@ -96,11 +96,6 @@ export function joinHalves(low: number, high: number): number {
 /** Reads a value written by {@link putU64}. Arbitrary bytes may yield a number above 2^53. */
 export function getU64(view: DataView, at: number): number {
   return joinHalves(view.getUint32(at, true), view.getUint32(at + 4, true));
-}
-
-/** Reads a signed value written by {@link putU64}. Arbitrary bytes may yield a number beyond ±2^53. */
-export function getI64(view: DataView, at: number): number {
-  return joinHalves(view.getUint32(at, true), view.getInt32(at + 4, true));
 }
 
 /** Reads a u32. This is cheaper than creating a `DataView` per array. */

@@ -14,15 +14,12 @@ export type LogFields = Record<string, string | number | boolean | null | undefi
 
 /** Writes one line per event. `child` returns a logger that adds `fields` to every line. */
 export interface Logger {
-  /** Whether this level is enabled. Check it before building expensive fields. */
-  enabled(level: LogLevel): boolean;
   log(level: LogLevel, message: string, fields?: LogFields): void;
   child(fields: LogFields): Logger;
 }
 
 /** A logger that drops everything. */
 export const silentLogger: Logger = {
-  enabled: () => false,
   log: () => {},
   child: () => silentLogger,
 };

@@ -10,6 +10,7 @@ export * from "./accept.ts";
 export * from "./assert.ts";
 export * from "./backoff.ts";
 export * from "./big_endian.ts";
+export * from "./binary_search.ts";
 export * from "./bytes.ts";
 export * from "./fields.ts";
 export * from "./fixed_width.ts";

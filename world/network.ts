@@ -106,19 +106,29 @@ export class NetworkError extends Error {
   }
 }
 
-const REASONS = {
-  AddressInUse: "the port is in use by another process. Stop that process or choose another port",
-  AddressNotAvailable: "the address is not available on this host",
-  Refused: "connection refused",
-} as const;
+/** The code and the reason of a {@link NetworkError}, by system error. */
+const SYSTEM_ERRORS: Readonly<Record<string, readonly [NetworkError["code"], string]>> = {
+  EADDRINUSE: [
+    "AddressInUse",
+    "the port is in use by another process. Stop that process or choose another port",
+  ],
+  EADDRNOTAVAIL: ["AddressNotAvailable", "the address is not available on this host"],
+  ECONNREFUSED: ["Refused", "connection refused"],
+  ENOTFOUND: ["AddressNotAvailable", "unknown host"],
+  ETIMEDOUT: ["Timeout", "timed out"],
+};
 
-/** Creates the error for an `action` that failed with a system error. */
+/**
+ * Creates the error for a failed `action`. `code` is the name of the system error, such as `ECONNREFUSED`. `reason` is
+ * used only for system errors that have no {@link NetworkError} code of their own.
+ */
 export function networkErrorOf(
-  code: keyof typeof REASONS,
   action: string,
+  { code = "", reason = code }: { code?: string | undefined; reason?: string },
   options?: ErrorOptions,
 ): NetworkError {
-  return new NetworkError(code, `${action}: ${REASONS[code]}.`, options);
+  const [kind, text] = SYSTEM_ERRORS[code] ?? ["Other", reason];
+  return new NetworkError(kind, `${action}: ${text}${/[.?]$/.test(text) ? "" : "."}`, options);
 }
 
 /**

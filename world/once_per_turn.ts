@@ -13,7 +13,7 @@ import type { Clock } from "./clock.ts";
 export class OncePerTurn<T> {
   readonly #clock: Pick<Clock, "soon">;
   readonly #compute: () => T;
-  #known: { readonly value: T } | null = null;
+  #cached: { readonly value: T } | null = null;
 
   constructor(clock: Pick<Clock, "soon">, compute: () => T) {
     this.#clock = clock;
@@ -21,10 +21,10 @@ export class OncePerTurn<T> {
   }
 
   get value(): T {
-    if (this.#known === null) {
-      this.#known = { value: this.#compute() };
-      this.#clock.soon(() => this.#known = null);
+    if (this.#cached === null) {
+      this.#cached = { value: this.#compute() };
+      this.#clock.soon(() => this.#cached = null);
     }
-    return this.#known.value;
+    return this.#cached.value;
   }
 }

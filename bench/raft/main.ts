@@ -34,7 +34,7 @@ function benchCore(options: { proposals: number; codec: boolean }): void {
     `core, ${options.codec ? "messages encoded" : "messages not encoded"}: ` +
       `${Math.round(options.proposals / seconds)} proposals/s ` +
       `(${options.proposals} of ${COMMAND_BYTES} B in batches of ${BATCH}, applied on ` +
-      `${group.applied.join(" ")}, ${log.length} entries retained)`,
+      `${group.applied.join(" ")}, ${log.lastIndex - log.baseIndex} entries retained)`,
   );
 }
 

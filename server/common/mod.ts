@@ -6,7 +6,6 @@
  */
 
 export * from "./background_jobs.ts";
-export * from "./binary_search.ts";
 export * from "./bounded_map.ts";
 export * from "./call_errors.ts";
 export * from "./concurrency.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { assert } from "../../world/mod.ts";
-import { bisect, OffsetOutOfRangeError } from "../common/mod.ts";
+import { assert, bisect } from "../../world/mod.ts";
+import { OffsetOutOfRangeError } from "../common/mod.ts";
 import type { FoldedRange, PartitionInfo, SegmentInfo } from "./partition_info.ts";
 
 /** Returns the partition's only open segment. A recovery may be sealing it. */

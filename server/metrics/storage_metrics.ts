@@ -29,7 +29,7 @@ export function storageMetrics(
       walrus_storage_pending_bytes: gauge("Bytes waiting to be written.", (s) => s.pendingBytes),
       walrus_storage_files: gauge("Number of data files.", (s) => s.files),
       walrus_storage_file_bytes: gauge("Size of the data files.", (s) => s.fileBytes),
-      walrus_storage_unused_bytes: gauge("Reusable space in data files.", (s) => s.unusedBytes),
+      walrus_storage_unused_bytes: gauge("Reusable space in data files.", () => store.unusedBytes),
       walrus_storage_checkpoint_bytes: gauge(
         "Size of the latest checkpoint of the storage index.",
         (s) => s.checkpointBytes,

@@ -78,13 +78,14 @@ Deno.test({
   fn: async () => {
     const built = await buildShim();
     assert(opened.ok && built.ok);
-    for (const crc32c of [opened.shim.crc32c, opened.shim.crc32cSoftware]) {
-      checkAll(crc32c);
-      checkBounds(crc32c);
-    }
+    checkAll(opened.shim.crc32c);
+    checkBounds(opened.shim.crc32c);
+    const variant = { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" } as const;
     const library = Deno.dlopen(built.path, {
-      walrus_crc32c_unfolded: { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" },
+      walrus_crc32c_software: variant,
+      walrus_crc32c_unfolded: variant,
     });
+    checkAll(library.symbols.walrus_crc32c_software as Crc32c);
     checkAll(library.symbols.walrus_crc32c_unfolded as Crc32c);
     library.close();
   },

@@ -331,34 +331,25 @@ export interface RecordCounts {
 
 /** Counts encoded records. Returns `null` if a header is invalid or the last record is incomplete. */
 export function countRecords(bytes: Uint8Array): RecordCounts | null {
-  const counts = { count: 0, entryCount: 0, payloadBytes: 0 };
-  return countInto(counts, bytes) ? counts : null;
-}
-
-/** Implements {@link countRecords}. The caller passes the result object, so that V8 can avoid allocating it. */
-function countInto(counts: RecordCounts, bytes: Uint8Array): boolean {
   let at = 0, count = 0, entryCount = 0, payloadBytes = 0;
   while (at < bytes.length) {
-    if (at + RECORD_HEADER_BYTES > bytes.length) return false;
+    if (at + RECORD_HEADER_BYTES > bytes.length) return null;
     const word = getU32(bytes, at);
     const start = at + RECORD_HEADER_BYTES;
     at = start + (word & LENGTH_MASK);
-    if (at > bytes.length) return false;
+    if (at > bytes.length) return null;
     const kind = word >>> KIND_SHIFT;
     let positions = 1;
     payloadBytes += at - start;
     if (kind === Kind.Batch) {
       positions = start + BATCH_PREFIX_BYTES <= at ? getU32(bytes, start) & ~BLANK_BIT : 0;
-      if (positions === 0 || positions > BATCH_MESSAGES_MAX) return false;
+      if (positions === 0 || positions > BATCH_MESSAGES_MAX) return null;
       payloadBytes -= BATCH_PREFIX_BYTES;
-    } else if (kind > Kind.Control) return false;
+    } else if (kind > Kind.Control) return null;
     count += positions;
     if (kind !== Kind.Control) entryCount += positions;
   }
-  counts.count = count;
-  counts.entryCount = entryCount;
-  counts.payloadBytes = payloadBytes;
-  return true;
+  return { count, entryCount, payloadBytes };
 }
 
 /** Returns whether any record is neither a control record nor a gap record. */
@@ -371,9 +362,8 @@ export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
 
 /** Returns the payload size of a batch, or `null` if its bytes are malformed or do not match its counts. */
 export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): number | null {
-  const counted = { count: 0, entryCount: 0, payloadBytes: 0 };
-  const isValid = countInto(counted, bytes) && counted.count === count &&
-    counted.entryCount === entryCount;
+  const counted = countRecords(bytes);
+  const isValid = counted?.count === count && counted.entryCount === entryCount;
   return isValid ? counted.payloadBytes : null;
 }
 

@@ -214,8 +214,6 @@ export interface StoreStats {
   syncs: number;
   /** Size of the files on disk, excluding holes and the freed space that the next `erase` releases. */
   fileBytes: number;
-  /** See `LogStore.unusedBytes`. */
-  unusedBytes: number;
   files: number;
   /** Number of sealed logs in the cold list. */
   coldLogs: number;

@@ -22,7 +22,7 @@ const read = promisify(fs.read);
  * buffered reads if O_DIRECT is unsupported, or if `newBuffer` does not align to {@link DIRECT_BLOCK_BYTES}.
  */
 export function directReaderOf(
-  folder: string,
+  directory: string,
   newBuffer: (lengthBytes: number) => Uint8Array,
 ): ReadFile {
   const spare: Uint8Array[] = [];
@@ -32,7 +32,7 @@ export function directReaderOf(
       blocks = spare.pop() ?? newBuffer(READ_BYTES);
     let fd = -1;
     try {
-      fd = fs.openSync(`${folder}/${name}`, fs.constants.O_RDONLY | flags);
+      fd = fs.openSync(`${directory}/${name}`, fs.constants.O_RDONLY | flags);
       return await readBlocks(fd, blocks, range);
     } catch (error) {
       if (flags === 0 || (error as { code?: string }).code !== "EINVAL") throw error;

@@ -24,10 +24,9 @@ import { closeDescriptor, openDescriptor, settle, syncDirectory, writeFully } fr
 import { DescriptorPool } from "./descriptor_pool.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
-import { allocateRange, punchHole } from "./holes.ts";
+import { allocateRange, dropPageCache, punchHole } from "./libc_calls.ts";
 import { fileIdOf, NameWatch } from "./name_watch.ts";
 import { acquire, type Descriptors, markWritten, OpenFile, release } from "./open_file.ts";
-import { dropPageCache } from "./page_cache.ts";
 import { SmallFiles, TEMPORARY_SUFFIX } from "./small_files.ts";
 
 const NAME_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,200}$/;
@@ -285,7 +284,6 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       markWritten(writes);
       release(writes, []);
     }
-    await undefined;
   }
 
   /**
@@ -431,9 +429,10 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   /** Returns `null` on success, otherwise the name of the system error or `unsupported`. */
   async #tryReserve(fd: number, offset: number, length: number): Promise<string | null> {
-    const result = await this.#shim?.reserve(fd, offset, length);
-    if (result?.ok) return null;
-    if (result && !NO_FALLOCATE_ERRORS.includes(result.error)) return result.error;
+    if (this.#shim !== null) {
+      const error = await this.#shim.reserve(fd, offset, length);
+      if (error === null || !NO_FALLOCATE_ERRORS.includes(error)) return error;
+    }
     this.avoidDirectWrites();
     return "unsupported";
   }

@@ -34,7 +34,6 @@
 
 import {
   assert,
-  asU32,
   bool,
   ByteReader,
   bytes as byteString,
@@ -46,6 +45,7 @@ import {
   MalformedError,
   mapped,
   orNull,
+  putU32,
   string,
   struct,
   u32,
@@ -101,7 +101,7 @@ const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
   bootId: string,
   durability: DURABILITY,
 });
-const EXTENT_LOCATION = struct<Omit<ExtentImage, "closed" | "hasStaleTail">>({
+const EXTENT = struct<Omit<ExtentImage, "closed">>({
   fileNumber: u32,
   start: u64,
   sizeBytes: u64,
@@ -110,18 +110,8 @@ const EXTENT_LOCATION = struct<Omit<ExtentImage, "closed" | "hasStaleTail">>({
   first: POINT,
   usedBytes: u64,
   lastControl: ORDINAL,
+  hasStaleTail: bool,
 });
-const EXTENT: Field<ExtentImage> = {
-  write(out, extent) {
-    EXTENT_LOCATION.write(out, extent);
-    out.bool(extent.hasStaleTail === true);
-  },
-  read(from) {
-    const extent: ExtentImage = EXTENT_LOCATION.read(from);
-    if (from.bool()) extent.hasStaleTail = true;
-    return extent;
-  },
-};
 const DAMAGE = struct<CorruptRangeImage>({
   fileNumber: u32,
   fileOffset: u64,
@@ -184,7 +174,7 @@ export function encodeLog(out: ByteWriter, log: LogImage): void {
     out.u32(extent.fileNumber).u64(extent.start).u64(extent.sizeBytes);
     out.u32(extent.journalEpoch).u32(extent.generation);
     writePoint(out, extent.first);
-    out.u64(extent.usedBytes).u64(extent.lastControl + 1).bool(extent.hasStaleTail ?? false);
+    out.u64(extent.usedBytes).u64(extent.lastControl + 1).bool(extent.hasStaleTail);
   }
   out.u32(damage.length);
   for (const range of damage) DAMAGE.write(out, range);
@@ -226,9 +216,8 @@ export function* encodeInSteps(
   // missing from both.
   COLD_LIST.write(out, image.coldList ?? null);
   const bytes = out.view;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  view.setUint32(countAt, asU32(count), true);
-  view.setUint32(CRC_AT, asU32(crc(bytes, VERSION_AT, bytes.length, 0)), true);
+  putU32(bytes, countAt, count);
+  putU32(bytes, CRC_AT, crc(bytes, VERSION_AT, bytes.length, 0));
   return bytes;
 }
 
@@ -241,11 +230,9 @@ export function decodeCheckpoint(
   bytes: Uint8Array,
   { name, crc }: { name: string; crc: Crc32c },
 ): StoreImage | null {
-  if (bytes.length < BODY_AT) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (!isCheckpoint(bytes)) return null;
-  if (view.getUint32(CRC_AT, true) !== crc(bytes, VERSION_AT, bytes.length, 0)) return null;
-  const version = view.getUint32(VERSION_AT, true);
+  if (bytes.length < BODY_AT || !isCheckpoint(bytes)) return null;
+  if (getU32(bytes, CRC_AT) !== crc(bytes, VERSION_AT, bytes.length, 0)) return null;
+  const version = getU32(bytes, VERSION_AT);
   if (version !== FORMAT_VERSION) {
     throw new ForeignDirectoryError(
       `${name} has format version ${version}, but this version of Walrus supports only ${FORMAT_VERSION}. ` +

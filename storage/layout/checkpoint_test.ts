@@ -18,6 +18,7 @@ function image(): StoreImage {
     first: { position: 1, offset: 0, payload: 3 },
     usedBytes: 100,
     lastControl: -1,
+    hasStaleTail: false,
   });
   log.damage.push({
     fileNumber: 3,

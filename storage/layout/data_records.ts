@@ -5,10 +5,10 @@
  * @module
  */
 
+import { ByteWriter } from "../../world/mod.ts";
 import { FRAME_POSITIONS_MAX, RecordReader } from "../common/mod.ts";
 
 const FIRST_BUFFER_BYTES = 256;
-const NO_BYTES = new Uint8Array(0);
 
 /** The header of a data record in the journal. */
 export interface DataFields {
@@ -30,8 +30,7 @@ export class DataRecords {
   entryCount = 0;
   /** The position up to which the log's extents were synced when the last record was written. */
   extentsSyncedPosition = 0;
-  #buffer: Uint8Array = NO_BYTES;
-  #length = 0;
+  readonly #buffer = new ByteWriter(FIRST_BUFFER_BYTES);
 
   constructor({ position, offset }: Pick<DataFields, "position" | "offset">) {
     this.position = position;
@@ -40,7 +39,7 @@ export class DataRecords {
 
   /** A view of the encoded records. Valid until the next `add`. */
   get bytes(): Uint8Array {
-    return this.#buffer.subarray(0, this.#length);
+    return this.#buffer.view;
   }
 
   /** Returns whether the given records follow these and fit within `bytesMax` and {@link FRAME_POSITIONS_MAX}. */
@@ -48,20 +47,14 @@ export class DataRecords {
     { count, position }: Pick<DataFields, "count" | "position">,
     { bytes, bytesMax }: { bytes: number; bytesMax: number },
   ): boolean {
-    return position === this.position + this.count && this.#length + bytes <= bytesMax &&
+    return position === this.position + this.count &&
+      this.#buffer.lengthBytes + bytes <= bytesMax &&
       this.count + count <= FRAME_POSITIONS_MAX;
   }
 
   /** Appends a copy of the next records. */
   add(bytes: Uint8Array, fields: Omit<DataFields, "logId" | "position" | "offset">): void {
-    const length = this.#length + bytes.length;
-    if (length > this.#buffer.length) {
-      const grown = new Uint8Array(Math.max(length, 2 * this.#buffer.length, FIRST_BUFFER_BYTES));
-      grown.set(this.bytes);
-      this.#buffer = grown;
-    }
-    this.#buffer.set(bytes, this.#length);
-    this.#length = length;
+    this.#buffer.raw(bytes);
     this.count += fields.count;
     this.entryCount += fields.entryCount;
     this.extentsSyncedPosition = Math.max(this.extentsSyncedPosition, fields.extentsSyncedPosition);

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { bisect } from "../../world/mod.ts";
 import type { ByteRange, DataFile } from "./data_files.ts";
 import { alignExtent } from "./limits.ts";
 
@@ -13,6 +14,12 @@ export interface LogPoint {
   offset: number;
   /** Payload bytes since the log's creation. */
   payload: number;
+}
+
+/** A position or an offset in a log. */
+export interface LogTarget {
+  measure: "position" | "offset";
+  at: number;
 }
 
 /** The start of every log. Immutable and shared by all logs. */
@@ -36,7 +43,7 @@ enum Field {
   Position,
   Offset,
   Payload,
-  Place,
+  Location,
 }
 
 /**
@@ -61,45 +68,30 @@ export class FrameIndex {
   insert(point: Readonly<LogPoint>, location: number): void {
     const before = this.#lastAtMost(Field.Position, point.position);
     if (before >= 0 && this.#value(before, Field.Position) === point.position) return;
-    this.#values.splice(
-      (before + 1) * FIELDS,
-      0,
-      point.position,
-      point.offset,
-      point.payload,
-      location,
-    );
+    const { offset, payload, position } = point;
+    this.#values.splice((before + 1) * FIELDS, 0, position, offset, payload, location);
   }
 
   /** Location of the last indexed frame, or 0 (the start of the extent) if the index is empty. */
   get lastFrameLocation(): number {
-    return this.size === 0 ? 0 : this.#value(this.size - 1, Field.Place);
+    return this.size === 0 ? 0 : this.#value(this.size - 1, Field.Location);
   }
 
   /** Removes the points at and after `position`. */
   truncate(position: number): void {
-    let size = this.size;
-    while (size > 0 && this.#value(size - 1, Field.Position) >= position) size--;
+    const size = this.#lastAtMost(Field.Position, position - 1) + 1;
     if (size < this.size) this.#values.length = size * FIELDS;
   }
 
-  /** Returns the last point at or before `position`, or `null` if there is none. */
-  atPosition(position: number): (LogPoint & { location: number }) | null {
-    return this.#at(this.#lastAtMost(Field.Position, position));
-  }
-
-  /** Returns the last point at or before `offset`, or `null` if there is none. */
-  atOffset(offset: number): (LogPoint & { location: number }) | null {
-    return this.#at(this.#lastAtMost(Field.Offset, offset));
-  }
-
-  #at(index: number): (LogPoint & { location: number }) | null {
+  /** Returns the last point at or before a position or offset, or `null` if there is none. */
+  find({ at, measure }: LogTarget): (LogPoint & { location: number }) | null {
+    const index = this.#lastAtMost(measure === "position" ? Field.Position : Field.Offset, at);
     if (index < 0) return null;
     return {
       position: this.#value(index, Field.Position),
       offset: this.#value(index, Field.Offset),
       payload: this.#value(index, Field.Payload),
-      location: this.#value(index, Field.Place),
+      location: this.#value(index, Field.Location),
     };
   }
 
@@ -109,13 +101,7 @@ export class FrameIndex {
 
   /** Returns the index of the last point whose `field` is at most `value`, or -1 if there is none. */
   #lastAtMost(field: Field, value: number): number {
-    let low = 0, high = this.size;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#value(middle, field) <= value) low = middle + 1;
-      else high = middle;
-    }
-    return low - 1;
+    return bisect(this.size, (index) => this.#value(index, field) <= value) - 1;
   }
 }
 

@@ -14,7 +14,7 @@
  * @module
  */
 
-import { ByteReader, ByteWriter, putU32 } from "../../world/mod.ts";
+import { ByteReader, ByteWriter, getU32, putU32 } from "../../world/mod.ts";
 import { crc32cByTables } from "../common/mod.ts";
 import { EXTENT_ALIGN_BYTES } from "./limits.ts";
 import { SECTOR_BYTES } from "./lost_sector.ts";
@@ -46,9 +46,8 @@ export function encodeFileFooter({ number, storeId }: FileIdentity): Uint8Array 
 export function decodeFileFooter(block: Uint8Array): FileIdentity | "empty" | null {
   for (let at = 0; at + END <= block.length; at += SECTOR_BYTES) {
     const sector = block.subarray(at, at + END);
-    const view = new DataView(sector.buffer, sector.byteOffset, END);
     const isValid = MAGIC.every((byte, index) => sector[index] === byte) &&
-      view.getUint32(CRC_AT, true) === crc32cByTables(sector, BODY_AT, END, 0);
+      getU32(sector, CRC_AT) === crc32cByTables(sector, BODY_AT, END, 0);
     if (!isValid) continue;
     const from = new ByteReader(sector.subarray(BODY_AT));
     return { number: from.u32(), storeId: from.uuid() };

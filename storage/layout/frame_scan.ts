@@ -4,7 +4,7 @@
  * @module
  */
 
-import { countRecords } from "../common/mod.ts";
+import { payloadBytesOf } from "../common/mod.ts";
 import {
   decodeFrameHeader,
   FRAME_ALIGN_BYTES,
@@ -79,9 +79,7 @@ export class FrameScanner {
   isBodyComplete(at: number): boolean {
     const start = at + FRAME_HEADER_BYTES;
     const body = this.#buffer.bytes.subarray(start, start + this.header.bodyBytes);
-    const counted = countRecords(body);
-    return counted !== null && counted.count === this.header.count &&
-      counted.entryCount === this.header.entryCount;
+    return payloadBytesOf({ ...this.header, bytes: body }) !== null;
   }
 
   /** Returns the aligned end of the just-validated frame at `at`. */

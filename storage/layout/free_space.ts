@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../../world/mod.ts";
+import { assert, bisect } from "../../world/mod.ts";
 
 /** A byte range, independent of any file. */
 export interface Span {
@@ -174,12 +174,6 @@ export class FreeSpace {
 
   /** Returns the index of the first range that ends after the given byte offset. */
   #firstEndingAfter(location: number): number {
-    let low = 0, high = this.#ends.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#ends[middle]! <= location) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return bisect(this.#ends.length, (index) => this.#ends[index]! <= location);
   }
 }

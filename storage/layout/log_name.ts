@@ -25,15 +25,13 @@ export function validateLogName(name: string): void {
 export function validateUniqueNames(logs: readonly LogImage[]): void {
   const names = new Set<string>();
   for (const { name } of logs) {
-    if (!names.has(name)) {
-      names.add(name);
-      continue;
+    if (names.has(name)) {
+      const shown = JSON.stringify(name);
+      throw new ForeignDirectoryError(
+        `The data directory contains two logs named ${shown}, which this version of Walrus never creates. ` +
+          `No log was changed. Restore the directory from a replica or a backup; walrus verify lists both logs.`,
+      );
     }
-    throw new ForeignDirectoryError(
-      `The data directory contains two logs named ${
-        JSON.stringify(name)
-      }, which this version of Walrus never creates. ` +
-        `No log was changed. Restore the directory from a replica or a backup; walrus verify lists both logs.`,
-    );
+    names.add(name);
   }
 }

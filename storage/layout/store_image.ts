@@ -23,8 +23,8 @@ export interface ExtentImage {
   first: LogPoint;
   usedBytes: number;
   lastControl: number;
-  /** Whether the space after the frames may contain deleted data of a previous owner. Default: false. */
-  hasStaleTail?: boolean;
+  /** Whether the space after the frames may contain deleted data of a previous owner. */
+  hasStaleTail: boolean;
   /** Set only during replay: the final `usedBytes` and `lastControl`, as recorded when the next extent was added. */
   closed?: { usedBytes: number; lastControl: number };
 }
@@ -112,7 +112,7 @@ export function dropTrimmedCorruptRanges(log: LogImage): void {
 export function copyLogImage(log: LogImage): LogImage {
   const extents = log.extents.map((extent) => {
     const { fileNumber, start, sizeBytes, journalEpoch, generation, first } = extent;
-    const { usedBytes, lastControl, hasStaleTail = false } = extent;
+    const { usedBytes, lastControl, hasStaleTail } = extent;
     return {
       fileNumber,
       start,

@@ -5,7 +5,7 @@
  */
 
 import { type Disk, untilReturned } from "../../world/mod.ts";
-import { bootId, ConsoleLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
+import { bootId, LineLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
   DiskFullError,
   type Durability,
@@ -118,7 +118,7 @@ export class Walrus implements AsyncDisposable {
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
     const disk = await openDisk({ directory: dataDir, disableUring });
     const clock = new RealClock();
-    const logger = new ConsoleLogger({ threshold: "warn", sink: log, clock });
+    const logger = new LineLogger({ threshold: "warn", sink: log, clock });
     const world = { disk, clock, random: new RealRandom(), logger, crc: disk.crc32c };
     return await Walrus.openIn(world, { ...options, bootId: bootId() });
   }

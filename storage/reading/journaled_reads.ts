@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { LogPoint } from "../layout/mod.ts";
+import type { LogPoint, LogTarget } from "../layout/mod.ts";
 import type { JournaledFrames } from "../writing/mod.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
@@ -15,7 +15,7 @@ import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts
  */
 export function readJournaled(
   frames: JournaledFrames,
-  { at, measure, validEnd }: { at: number; measure: "position" | "offset"; validEnd: number },
+  { at, measure, validEnd }: LogTarget & { validEnd: number },
   limits: ReadLimits,
 ): ReadResult {
   let out: ReadBuilder | null = null;

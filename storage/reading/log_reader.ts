@@ -6,19 +6,21 @@
  * @module
  */
 
-import { assert, type Disk } from "../../world/mod.ts";
+import { assert, type Disk, Semaphore } from "../../world/mod.ts";
 import {
   dataFileName,
   type Extent,
   ExtentCursor,
   FrameIndex,
   type LogPoint,
+  type LogTarget,
 } from "../layout/mod.ts";
 import {
   CorruptionError,
   countRecords,
   type LocatedFrames,
   LogClosedError,
+  NO_RECORDS,
   OutOfRangeError,
   type ReadLimits,
   type ReadResult,
@@ -28,12 +30,6 @@ import type { LogState, StoreParts } from "../writing/mod.ts";
 import { lastJournaledControl, positionInBody, readJournaled } from "./journaled_reads.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
-
-/** The target of a read: a record position or a message offset. */
-interface ReadTarget {
-  measure: "position" | "offset";
-  at: number;
-}
 
 /** Thrown to restart a read after a concurrent truncation or trim, which may have reassigned the space. */
 class StaleRead {}
@@ -51,9 +47,7 @@ type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> 
 export class LogReader {
   readonly #store: ReaderParts;
   readonly #scans = new Map<Extent, Promise<void>>();
-  #activeScans = 0;
-  /** Extent scans that are queued because of {@link SCANS_MAX}. */
-  readonly #queuedScans: (() => void)[] = [];
+  readonly #scanPermits = new Semaphore(SCANS_MAX);
   /** A reader that treats unreadable sectors as corrupt. Created on the first read with `treatsLostAsCorrupt`. */
   #salvage: LogReader | null = null;
   #inFlightCount = 0;
@@ -113,7 +107,7 @@ export class LogReader {
       // A read from the start of an extent needs no index, which avoids a possible scan.
       const { at, endLocation, location, validEnd } = from === extent.first.position
         ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
-        : await this.#cursorAt(log, from);
+        : await this.#cursorAt(log, { measure: "position", at: from });
       const written = Math.min(validEnd.position, log.extentsWritten.position);
       const end = Math.min(to, written), { generation, journalEpoch, start } = extent;
       if (end <= from) throw new StaleRead();
@@ -183,13 +177,13 @@ export class LogReader {
   }
 
   /** Returns an extent's frame index, and builds it by a scan if necessary. */
-  async ensureIndex(log: LogState, extentIndex: number): Promise<FrameIndex> {
-    const extent = log.extents[extentIndex]!;
+  async #ensureIndex(log: LogState, extent: Extent): Promise<FrameIndex> {
     // Loop, because reads of other extents may evict the index before this call resumes.
     while (extent.index === null) {
       let scan = this.#scans.get(extent);
       if (scan === undefined) {
-        scan = this.#scanQueued(log, extent).finally(() => this.#scans.delete(extent));
+        scan = this.#scanPermits.take(() => this.#scan(log, extent))
+          .finally(() => this.#scans.delete(extent));
         this.#scans.set(extent, scan);
       }
       await scan;
@@ -227,22 +221,20 @@ export class LogReader {
 
   async #readOnce(log: LogState, position: number, limits: ReadLimits): Promise<ReadResult> {
     if (position >= log.writtenPosition) return emptyResult(position, log.writtenOffset);
-    const target: ReadTarget = { measure: "position", at: position };
+    const target: LogTarget = { measure: "position", at: position };
     if (position >= log.extentsWritten.position) return this.#readJournaled(log, target, limits);
     return await this.#readFrom(log, target, limits);
   }
 
-  #readJournaled(log: LogState, { at, measure }: ReadTarget, limits: ReadLimits): ReadResult {
+  #readJournaled(log: LogState, { at, measure }: LogTarget, limits: ReadLimits): ReadResult {
     const frames = this.#store.journaled.framesOf(log, measure, at);
     return readJournaled(frames, { at, measure, validEnd: log.writtenPosition }, limits);
   }
 
   /** Reads from the log's extents. */
-  async #readFrom(log: LogState, target: ReadTarget, limits: ReadLimits): Promise<ReadResult> {
+  async #readFrom(log: LogState, target: LogTarget, limits: ReadLimits): Promise<ReadResult> {
     const position = target.measure === "position" ? target.at : null;
-    const cursor = position === null
-      ? await this.#cursorAtOffset(log, target.at, limits)
-      : await this.#cursorAt(log, position, limits);
+    const cursor = await this.#cursorAt(log, target, limits);
     const validEnd = Math.min(cursor.validEnd.position, log.extentsWritten.position);
     // For a read by offset, the position is unknown until the frame that contains the offset is found.
     let out = position === null ? null : new ReadBuilder(position, limits);
@@ -284,13 +276,14 @@ export class LogReader {
       const usedBytes = log.extents[last]?.usedBytes ?? 0;
       return { point: { ...log.extentsWritten }, extentIndex: last, usedBytes };
     }
-    const cursor = await this.#cursorAt(log, position);
+    const target: LogTarget = { measure: "position", at: position };
+    const cursor = await this.#cursorAt(log, target);
     const { extent } = cursor;
     while (cursor.at.position < cursor.validEnd.position) {
       const verdict = cursor.tryValidate() ?? await cursor.validate();
       this.#checkStale(log, extent, position);
       if (verdict !== "frame") {
-        await this.#skipCorruptRangeOrThrow(log, cursor, { measure: "position", at: position });
+        await this.#skipCorruptRangeOrThrow(log, cursor, target);
         continue;
       }
       if (cursor.at.position + cursor.header.count <= position) {
@@ -315,34 +308,15 @@ export class LogReader {
 
   async #cursorAt(
     log: LogState,
-    position: number,
+    target: LogTarget,
     { maxBytes: moreBytes, window }: Pick<ReadLimits, "maxBytes" | "window"> = { maxBytes: 0 },
   ): Promise<ExtentCursor> {
-    const extent = log.extents[log.extentAt(position)];
-    if (extent === undefined) {
-      throw errorBeforeFirstExtent(log, { measure: "position", at: position });
-    }
-    const index = await this.ensureIndex(log, log.extents.indexOf(extent));
-    this.#checkStale(log, extent, position);
-    const point = index.atPosition(position);
-    return this.#cursor(log, { extent, point, moreBytes, window });
-  }
-
-  async #cursorAtOffset(
-    log: LogState,
-    offset: number,
-    { maxBytes: moreBytes, window }: Pick<ReadLimits, "maxBytes" | "window"> = { maxBytes: 0 },
-  ): Promise<ExtentCursor> {
-    // If several extents start at the same offset, only the last one contains messages.
-    let extentIndex = log.extents.length - 1;
-    while (extentIndex > 0 && log.extents[extentIndex]!.first.offset > offset) extentIndex--;
-    const extent = log.extents[extentIndex];
-    if (extent === undefined || extent.first.offset > offset) {
-      throw errorBeforeFirstExtent(log, { measure: "offset", at: offset });
-    }
-    const index = await this.ensureIndex(log, extentIndex);
-    this.#checkStale(log, extent, null);
-    return this.#cursor(log, { extent, point: index.atOffset(offset), moreBytes, window });
+    const { at, measure } = target;
+    const extent = log.extents[log.extentAt(at, measure)];
+    if (extent === undefined) throw errorBeforeFirstExtent(log, target);
+    const index = await this.#ensureIndex(log, extent);
+    this.#checkStale(log, extent, measure === "position" ? at : null);
+    return this.#cursor(log, { extent, point: index.find(target), moreBytes, window });
   }
 
   #cursor(
@@ -382,7 +356,7 @@ export class LogReader {
   async #skipCorruptRangeOrThrow(
     log: LogState,
     cursor: ExtentCursor,
-    target: ReadTarget,
+    target: LogTarget,
   ): Promise<void> {
     const error = await this.#corruptRangeAt(log, cursor);
     if (cursor.at[target.measure] > target.at) throw error;
@@ -407,20 +381,8 @@ export class LogReader {
     return new CorruptionError(log.name, first.position, extent.file.name, fileOffset);
   }
 
-  async #scanQueued(log: LogState, extent: Extent): Promise<void> {
-    if (this.#activeScans < SCANS_MAX) this.#activeScans++;
-    else await new Promise<void>((resolve) => this.#queuedScans.push(resolve));
-    try {
-      this.#checkStale(log, extent, null);
-      await this.#scan(log, extent);
-    } finally {
-      const next = this.#queuedScans.shift();
-      if (next === undefined) this.#activeScans--;
-      else next();
-    }
-  }
-
   async #scan(log: LogState, extent: Extent): Promise<void> {
+    this.#checkStale(log, extent, null);
     const index = new FrameIndex();
     // ⛔ The extent may end with frames that are allocated but not yet written. Do not scan those.
     const { position } = log.extentEnd(log.extents.indexOf(extent));
@@ -468,10 +430,7 @@ const STALE_READS_MAX = 1000;
  * Returns the error for a record that precedes all extents. The record is lost if it is in a corrupt range whose extent
  * was freed. Otherwise the log has changed, and the read is stale.
  */
-function errorBeforeFirstExtent(
-  log: LogState,
-  { measure, at }: ReadTarget,
-): CorruptionError | StaleRead {
+function errorBeforeFirstExtent(log: LogState, { at, measure }: LogTarget): Error | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);
   if (damage === undefined) return new StaleRead();
   const { first, fileNumber, fileOffset } = damage;
@@ -506,13 +465,6 @@ function checkOffset(log: LogState, offset: number): void {
   );
 }
 
-function emptyResult(position: number, firstOffset: number): ReadResult {
-  return {
-    bytes: new Uint8Array(0),
-    count: 0,
-    entryCount: 0,
-    firstPosition: position,
-    firstOffset,
-    isContinued: false,
-  };
+function emptyResult(firstPosition: number, firstOffset: number): ReadResult {
+  return { ...NO_RECORDS, firstPosition, firstOffset, isContinued: false };
 }

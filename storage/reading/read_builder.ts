@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../../world/mod.ts";
+import { assert, joinBytes } from "../../world/mod.ts";
 import type { LogPoint } from "../layout/mod.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
@@ -65,12 +65,7 @@ export class ReadBuilder {
 
   /** @param mayMove Whether the frames are in order in one buffer that may be overwritten. */
   finish({ mayMove, isCutShort = false }: { mayMove: boolean; isCutShort?: boolean }): ReadResult {
-    const only = this.#parts[0];
-    const bytes = this.#parts.length === 1 && only !== undefined
-      ? only
-      : mayMove
-      ? this.#moved()
-      : this.#joined();
+    const bytes = mayMove && this.#parts.length > 1 ? this.#moved() : joinBytes(this.#parts);
     return {
       bytes,
       count: this.count,
@@ -122,21 +117,9 @@ export class ReadBuilder {
     this.#add(body.subarray(start, end), count, entryCount);
   }
 
-  #joined(): Uint8Array {
-    const bytes = new Uint8Array(this.#bytes);
-    let at = 0;
-    for (const part of this.#parts) {
-      bytes.set(part, at);
-      at += part.length;
-    }
-    return bytes;
-  }
-
   /** Compacts the records in place, over the frame headers. This is cheaper than allocating a zeroed buffer. */
   #moved(): Uint8Array {
-    const first = this.#parts[0];
-    if (first === undefined) return new Uint8Array(0);
-    const { buffer, byteOffset } = first;
+    const { buffer, byteOffset } = this.#parts[0]!;
     const bytes = new Uint8Array(buffer, byteOffset, this.#bytes);
     let at = 0;
     for (const part of this.#parts) {

@@ -12,6 +12,7 @@ import type { RecoveryParts } from "./tail_scan.ts";
 import { assert, type DiskFile, type Logger, MalformedError } from "../../world/mod.ts";
 import {
   alignExtent,
+  type ByteRange,
   CATALOG_LOG_ID,
   cursorOver,
   type DataFile,
@@ -25,6 +26,7 @@ import {
   frameBytes,
   frameEnd,
   FrameHeader,
+  FreeSpace,
   isLostSector,
   type LogPoint,
   type StorageLimits,
@@ -47,12 +49,6 @@ type ContinuationWorld = RecoveryParts & {
   /** Space of the cold logs, whose images list no extents. */
   coldRanges: readonly ExtentLocation[];
 };
-
-/** A range of bytes in a file. */
-interface Range {
-  start: number;
-  end: number;
-}
 
 /**
  * The result of the search. `synced`: a later frame of this epoch shows that records after the apparent end were
@@ -130,32 +126,17 @@ function isLinkRecord(bytes: Uint8Array): boolean {
 }
 
 /** Returns the ranges of each file that no known log owns, in ascending order and with aligned starts. */
-function unclaimed(
-  { logs }: StoreImage,
-  { coldRanges, files }: ContinuationWorld,
-): Map<DataFile, Range[]> {
-  const claimed = new Map<number, Range[]>();
+function unclaimed({ logs }: StoreImage, { coldRanges, files }: ContinuationWorld): ByteRange[] {
+  const all = [...files.all()];
+  const free = new Map(all.map(({ number, sizeBytes }) => [number, new FreeSpace(sizeBytes)]));
   for (const { extents } of [...logs, { extents: coldRanges }]) {
     for (const { fileNumber, start, sizeBytes } of extents) {
-      const range = { start, end: start + alignExtent(sizeBytes) };
-      const ranges = claimed.get(fileNumber);
-      if (ranges === undefined) claimed.set(fileNumber, [range]);
-      else ranges.push(range);
+      free.get(fileNumber)?.claim(start, start + alignExtent(sizeBytes));
     }
   }
-  const free = new Map<DataFile, Range[]>();
-  for (const file of files.all()) {
-    const ranges: Range[] = [];
-    let start = 0;
-    const taken = (claimed.get(file.number) ?? []).sort((a, b) => a.start - b.start);
-    for (const range of [...taken, { start: file.sizeBytes, end: file.sizeBytes }]) {
-      const end = Math.min(range.start, file.sizeBytes);
-      if (end > start) ranges.push({ start, end });
-      start = Math.max(start, range.end);
-    }
-    free.set(file, ranges);
-  }
-  return free;
+  return all.flatMap((file) =>
+    [...free.get(file.number)!.within(0, Infinity)].map((span) => ({ file, ...span }))
+  );
 }
 
 class ContinuationSearch {
@@ -181,26 +162,24 @@ class ContinuationSearch {
   }
 
   /** Checks every aligned location at which an extent could start. */
-  async searchFreeSpace(free: ReadonlyMap<DataFile, readonly Range[]>): Promise<Continuation> {
+  async searchFreeSpace(free: readonly ByteRange[]): Promise<Continuation> {
     const { logger } = this.#world;
-    let bytes = 0;
-    for (const { start, end } of [...free.values()].flat()) bytes += end - start;
+    const bytes = free.reduce((sum, { length }) => sum + length, 0);
     const text = "journal ends in an invalid frame; searching free space for later journal frames";
     logger.log("info", text, { bytes });
     let searchedBytes = 0, loggedBytes = 0;
-    for (const [file, ranges] of free) {
-      for (const { start, end } of ranges) {
-        for (let at = start; at < end; at += SEARCH_BYTES) {
-          const length = Math.min(SEARCH_BYTES, end - at);
-          if (await this.#hasContinuationIn(file, at, length)) return "synced";
-          searchedBytes += length;
-          if (searchedBytes - loggedBytes < PROGRESS_BYTES) continue;
-          loggedBytes = searchedBytes;
-          logger.log("info", "searching free space for later journal frames", {
-            searchedBytes,
-            bytes,
-          });
-        }
+    for (const { file, length: rangeBytes, start } of free) {
+      const end = start + rangeBytes;
+      for (let at = start; at < end; at += SEARCH_BYTES) {
+        const length = Math.min(SEARCH_BYTES, end - at);
+        if (await this.#hasContinuationIn(file, at, length)) return "synced";
+        searchedBytes += length;
+        if (searchedBytes - loggedBytes < PROGRESS_BYTES) continue;
+        loggedBytes = searchedBytes;
+        logger.log("info", "searching free space for later journal frames", {
+          searchedBytes,
+          bytes,
+        });
       }
     }
     logger.log("info", "found no later synced journal frames in free space", { bytes });

@@ -14,12 +14,7 @@ import type { ExtentImage, LogImage } from "../layout/mod.ts";
 
 /** Shrinks log extents that overlap a journal extent. Removes those that start inside one, because they were empty. */
 export function reconcileExtents(logs: readonly LogImage[], journal: readonly ExtentImage[]): void {
-  const byFile = new Map<number, ExtentImage[]>();
-  for (const extent of journal) {
-    const others = byFile.get(extent.fileNumber);
-    if (others === undefined) byFile.set(extent.fileNumber, [extent]);
-    else others.push(extent);
-  }
+  const byFile = Map.groupBy(journal, ({ fileNumber }) => fileNumber);
   for (const log of logs) {
     let isAnyEmpty = false;
     for (const extent of log.extents) {

@@ -6,7 +6,7 @@ const START = { position: 0, offset: 0, payload: 0 };
 
 function extent(fileNumber: number, start: number, sizeBytes: number): ExtentImage {
   const rest = { journalEpoch: 1, generation: 1, first: START, usedBytes: 0, lastControl: -1 };
-  return { fileNumber, start, sizeBytes, ...rest };
+  return { fileNumber, start, sizeBytes, hasStaleTail: false, ...rest };
 }
 
 function logOf(...extents: ExtentImage[]): LogImage {

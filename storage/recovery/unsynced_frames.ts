@@ -18,7 +18,6 @@
 
 import {
   CATALOG_LOG_ID,
-  copyPoint,
   type ExtentImage,
   type FrameHeader,
   type LogPoint,
@@ -64,8 +63,6 @@ export class UnsyncedFrames {
       this.#syncedPosition = syncedPosition;
       this.ranges = this.ranges.filter((range) => range.endPosition > syncedPosition);
     }
-    const first = { position: 0, offset: 0, payload: 0 };
-    copyPoint(first, at);
-    this.ranges.push({ logId: this.#logId, extent, location, at: first, endPosition });
+    this.ranges.push({ logId: this.#logId, extent, location, at: { ...at }, endPosition });
   }
 }

@@ -14,6 +14,7 @@ function unsyncedOf(logId: number): [first: number, end: number][] {
     generation: 1,
     first: ORIGIN,
     usedBytes: 0,
+    hasStaleTail: false,
     lastControl: 0,
   };
   const frames = new UnsyncedFrames(logId);

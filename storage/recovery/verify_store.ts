@@ -112,19 +112,9 @@ export async function verifyStore(
   const files = await DataFiles.open(disk, limits);
   const reads = new SalvageReader(disk);
   try {
-    const { image, journaled, catalogCorruption, missing, report } = await recover(
-      checkpoint,
-      files,
-      {
-        disk: reads,
-        clock,
-        logger,
-        crc,
-        limits,
-        bootId,
-        isReadOnly: true,
-      },
-    );
+    const readOnly = { disk: reads, clock, logger, crc, limits, bootId, isReadOnly: true };
+    const recovered = await recover(checkpoint, files, readOnly);
+    const { image, journaled, catalogCorruption, missing, report } = recovered;
     const key = { crc, salt: image.salt };
     const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];

@@ -90,7 +90,7 @@ class WriteBack {
     while (cursor.at.position < range.endPosition) {
       let verdict = cursor.tryValidate();
       if (verdict === null) {
-        await this.#take(cursor, from);
+        await this.#queueWrite(cursor, { from, to: cursor.location });
         from = cursor.location;
         verdict = await cursor.validate();
         cursor.growWindow(WINDOW_BYTES_MAX);
@@ -98,11 +98,11 @@ class WriteBack {
       if (verdict !== "frame") return false;
       cursor.advance();
     }
-    await this.#take(cursor, from);
+    await this.#queueWrite(cursor, { from, to: cursor.location });
     // Also rewrite the zeroes that mark the log's end. Stale bytes there would look like a torn tail.
     if (await cursor.validate() !== "empty") return true;
     const end = Math.min(cursor.location + TERMINATOR_BYTES, cursor.endLocation);
-    await this.#takeBytes(cursor, { from: cursor.location, to: end });
+    await this.#queueWrite(cursor, { from: cursor.location, to: end });
     return true;
   }
 
@@ -118,11 +118,7 @@ class WriteBack {
     await this.#committed;
   }
 
-  async #take(cursor: ExtentCursor, from: number): Promise<void> {
-    await this.#takeBytes(cursor, { from, to: cursor.location });
-  }
-
-  async #takeBytes(
+  async #queueWrite(
     cursor: ExtentCursor,
     { from, to }: { from: number; to: number },
   ): Promise<void> {

@@ -15,15 +15,13 @@ import {
   ReusedList,
 } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
-import type { Journal, JournalData, JournalDataList } from "./journal.ts";
+import type { Journal, JournalData } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import { SingleLogWrites } from "./single_log_writes.ts";
-import { SHORT_APPEND_BYTES_MAX, ShortAppends } from "./short_appends.ts";
 import {
   bodyBytesOf,
   type BufferedRecords,
   type ChunkPool,
-  type FrameOwner,
   NO_STAGED_FRAMES,
   positionsOf,
   type StagedFrame,
@@ -61,14 +59,11 @@ export class Cycle {
   isAnySynced = false;
   /** Whether the cycle meets its logs' durability modes. Its appends can no longer be rejected. */
   isDurable = false;
-  /** Whether all of its appends are resolved or rejected. */
-  isAcknowledged = false;
-  /** Number of appends that were resolved, or rejected by {@link rejectAll}. */
-  #settledCount = 0;
-  /** The data of each dirty log after {@link close}. An empty list means that the log has one short append. */
+  /** Whether {@link rejectAll} was called. */
+  isRejected = false;
+  /** The data of each dirty log after {@link close}. */
   readonly #stagedFrames = new ReusedList<readonly StagedFrame[]>();
-  readonly #short = new ShortAppends();
-  readonly #shortParts: readonly BufferedRecords[] = [this.#short];
+
   // Parallel arrays, because allocating an object per waiter would dominate the cost of an append.
   readonly #waiters = new ReusedList<AppendWaiter>();
   readonly #positions = new ReusedList<number>();
@@ -92,15 +87,10 @@ export class Cycle {
 
   /** Copies a batch into the cycle. */
   add(log: LogState, batch: RecordBatch, payloadBytes: number): void {
-    const { length } = batch.bytes;
-    this.pendingBytes += length;
+    this.pendingBytes += batch.bytes.length;
     if (!log.isDirty) {
       log.dirtyIndex = this.dirty.push(log) - 1;
       this.isAnySynced ||= log.durability === "each";
-      const isShort = length <= SHORT_APPEND_BYTES_MAX && !log.writesToExtents;
-      if (isShort) return this.#short.set(log.dirtyIndex, batch, payloadBytes);
-    } else if (log.stagedFrames === NO_STAGED_FRAMES) {
-      this.staging.addBuffered(log, this.#short.at(log.dirtyIndex));
     }
     this.staging.add(log, batch, payloadBytes);
   }
@@ -115,21 +105,9 @@ export class Cycle {
     }
   }
 
-  /** Returns the data of a dirty log after {@link close}. ⚠ The result is valid only until the next call. */
-  partsAt(index: number): readonly BufferedRecords[] {
-    const stagedFrames = this.#stagedFrames.items[index]!;
-    if (stagedFrames !== NO_STAGED_FRAMES) return stagedFrames;
-    this.#short.at(index);
-    return this.#shortParts;
-  }
-
-  /** Like {@link partsAt}, but with headroom for frame headers. */
+  /** Returns the data of a dirty log after {@link close}. */
   stagedFramesAt(index: number): readonly StagedFrame[] {
-    const owner: FrameOwner = { stagedFrames: this.#stagedFrames.items[index]!, blockOffset: -1 };
-    if (owner.stagedFrames === NO_STAGED_FRAMES) {
-      this.staging.addBuffered(owner, this.#short.at(index));
-    }
-    return this.#stagedFrames.items[index] = owner.stagedFrames;
+    return this.#stagedFrames.items[index]!;
   }
 
   /** Registers the waiter of the log's newest batch. */
@@ -161,20 +139,15 @@ export class Cycle {
     return new Promise((resolve, reject) => this.#watchers.push({ resolve, reject }));
   }
 
-  /** Resolves up to `count` more appends, in order. Returns whether any remain. */
-  resolveSome(count: number): boolean {
-    const end = Math.min(this.#settledCount + count, this.#waiters.length);
-    while (this.#settledCount < end) this.#resolve(this.#settledCount++);
-    if (end < this.#waiters.length) return true;
-    this.isAcknowledged = true;
+  /** Resolves all appends, in order. */
+  resolveAll(): void {
+    for (let index = 0; index < this.#waiters.length; index++) this.#resolve(index);
     for (const { resolve } of this.#watchers) resolve();
-    emptyList(this.#watchers);
-    return false;
   }
 
   rejectAll(error: Error): void {
-    this.isAcknowledged = true;
-    while (this.#settledCount < this.#waiters.length) this.#reject(this.#settledCount++, error);
+    this.isRejected = true;
+    for (let index = 0; index < this.#waiters.length; index++) this.#reject(index, error);
     for (const { reject } of this.#watchers) reject(error);
   }
 
@@ -204,13 +177,10 @@ export class Cycle {
   /** Removes a log's data from a cycle that is still being filled. */
   dropLog(log: LogState): void {
     if (!log.isDirty) return;
-    const { dirtyIndex: index, stagedFrames } = log;
-    this.pendingBytes -= bodyBytesOf(
-      stagedFrames === NO_STAGED_FRAMES ? [this.#short.at(index)] : stagedFrames,
-    );
+    const index = log.dirtyIndex;
+    this.pendingBytes -= bodyBytesOf(log.stagedFrames);
     // Move the last log into the vacated slot.
     const last = this.dirty.at(-1)!;
-    if (last.stagedFrames === NO_STAGED_FRAMES) this.#short.move(last.dirtyIndex, index);
     this.dirty[last.dirtyIndex = index] = last;
     this.dirty.pop();
     log.dirtyIndex = -1;
@@ -221,7 +191,6 @@ export class Cycle {
   /** Resets the cycle for reuse. */
   clear(): void {
     this.staging.clear();
-    this.#short.clear();
     for (let index = 0; index < this.#stagedFrames.length; index++) {
       this.staging.recycle(this.#stagedFrames.items[index]!);
     }
@@ -237,8 +206,7 @@ export class Cycle {
     this.mustSync = false;
     this.hasNewExtents = this.hasRejectedRecords = false;
     this.moveBytes = this.pendingBytes = 0;
-    this.isAnySynced = this.isDurable = this.isAcknowledged = false;
-    this.#settledCount = 0;
+    this.isAnySynced = this.isDurable = this.isRejected = false;
   }
 }
 
@@ -252,46 +220,10 @@ export function resolveLater(waiter: AppendWaiter, position: number): void {
   queueMicrotask(() => waiter.resolve(position));
 }
 
-/** A view of the logs in a cycle that write to the journal. */
-class CycleData implements JournalDataList, JournalData {
-  log!: LogState;
-  position = 0;
-  offset = 0;
-  parts!: readonly BufferedRecords[];
-  /** The indexes of those logs in `Cycle.dirty`. */
-  readonly indexes: number[] = [];
-  readonly #cycle: Cycle;
-
-  constructor(cycle: Cycle) {
-    this.#cycle = cycle;
-  }
-
-  get length(): number {
-    return this.indexes.length;
-  }
-
-  at(index: number): JournalData {
-    const location = this.indexes[index]!;
-    const log = this.log = this.#cycle.dirty[location]!;
-    this.position = log.writtenPosition;
-    this.offset = log.writtenOffset;
-    this.parts = this.#cycle.partsAt(location);
-    return this;
-  }
-}
-
-/** The state needed to resume a layout at one of the cycle's dirty logs. */
-interface LayoutStep {
-  cycle: Cycle;
-  data: CycleData;
-  index: number;
-}
-
-const NO_DATA: JournalDataList = Object.freeze([]);
-
 /** Allocates a cycle's frames in log extents or the journal. The group commit reuses one instance for all cycles. */
 export class CycleLayout {
-  data: JournalDataList = NO_DATA;
+  /** The logs of this cycle that write to the journal. */
+  data: JournalData[] = [];
   /** The in-memory frame number of each item in `data`. */
   journaled: number[] = [];
   journalMoved = false;
@@ -328,42 +260,43 @@ export class CycleLayout {
   layOut(cycle: Cycle): Promise<void> | undefined {
     this.begin();
     this.#originalRecordCount = cycle.records.length;
-    const data = this.data = new CycleData(cycle);
     const { dirty, pendingBytes } = cycle;
     this.#isSingleLog = dirty.length > 0 &&
       this.#singleLog.accepts(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
-    return this.#layOutFrom(0, cycle, data);
+    return this.#layOutFrom(cycle, 0);
   }
 
   /** Lays out the dirty logs, starting at index `first`. */
-  #layOutFrom(first: number, cycle: Cycle, data: CycleData): Promise<void> | undefined {
+  #layOutFrom(cycle: Cycle, first: number): Promise<void> | undefined {
     for (let index = first; index < cycle.dirty.length; index++) {
       const log = cycle.dirty[index]!;
-      if (!this.#writesToExtents(cycle, index)) {
-        data.indexes.push(index);
-        continue;
-      }
-      const placed = this.#placer.tryPlace(log, cycle.stagedFramesAt(index), cycle);
-      if (typeof placed === "boolean") this.#recordPlacement(placed, { cycle, data, index });
-      else return this.#layOutAfter(placed, { cycle, data, index });
+      const placed = this.#writesToExtents(cycle, index) &&
+        this.#placer.tryPlace(log, cycle.stagedFramesAt(index), cycle);
+      if (typeof placed !== "boolean") return this.#layOutAfter(placed, { cycle, index });
+      this.#recordPlacement(cycle, { index, isPlaced: placed });
     }
     if (cycle.movingToExtents.size > 0) return this.#layOutMoving(cycle);
-    const isOnly = cycle.dirty.length === 1 && data.length === 0;
+    const isOnly = cycle.dirty.length === 1 && this.data.length === 0;
     if (isOnly) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
     return this.layOutJournal(cycle);
   }
 
-  async #layOutAfter(placed: Promise<boolean>, step: LayoutStep): Promise<void> {
-    this.#recordPlacement(await placed, step);
-    await this.#layOutFrom(step.index + 1, step.cycle, step.data);
+  async #layOutAfter(
+    placed: Promise<boolean>,
+    { cycle, index }: { cycle: Cycle; index: number },
+  ): Promise<void> {
+    this.#recordPlacement(cycle, { index, isPlaced: await placed });
+    await this.#layOutFrom(cycle, index + 1);
   }
 
-  #recordPlacement(isPlaced: boolean, { cycle, data, index }: LayoutStep): void {
-    const log = cycle.dirty[index]!;
+  /** A log that was not placed in its extents writes to the journal. */
+  #recordPlacement(cycle: Cycle, { index, isPlaced }: { index: number; isPlaced: boolean }): void {
+    const log = cycle.dirty[index]!, parts = cycle.stagedFramesAt(index);
     if (isPlaced) {
       if (!log.writesToExtents) cycle.records.push(writtenRecord(log));
-    } else if (fitsJournalRecord(cycle.partsAt(index))) data.indexes.push(index);
-    else {
+    } else if (fitsJournalRecord(parts)) {
+      this.data.push({ log, position: log.writtenPosition, offset: log.writtenOffset, parts });
+    } else {
       const text = `Failed to allocate space for log ${log.name}: the disk is full.`;
       throw new DiskError("allocate", "NoSpace", "", text);
     }
@@ -382,7 +315,7 @@ export class CycleLayout {
   /** Resets the layout for a new cycle. */
   begin(): void {
     this.#placer.begin();
-    this.data = NO_DATA;
+    this.data = [];
     this.journaled = [];
     this.journalMoved = false;
   }
@@ -417,7 +350,7 @@ export class CycleLayout {
     const log = cycle.dirty[index]!;
     if (this.#isSingleLog) return true;
     if (cycle.movingToExtents.size > 0 && cycle.movingToExtents.has(log)) return true;
-    const parts = cycle.partsAt(index);
+    const parts = cycle.stagedFramesAt(index);
     const bytes = log.journaledOnlyBytes + bodyBytesOf(parts);
     return bytes >= this.#store.limits.extentWriteBytesMin || !fitsJournalRecord(parts);
   }

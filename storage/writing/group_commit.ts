@@ -31,10 +31,6 @@ const UNSYNCED_RECORDS_MAX = 2 ** 30;
 const STALL_CHECK_MS = 1000;
 /** Maximum number of waiters that are acknowledged without yielding to the event loop, which costs about 4 µs. */
 const FEW_WAITERS = 4;
-/** Number of appends to acknowledge before checking whether the next cycle can start. */
-const ACKNOWLEDGEMENTS_PER_TURN = 256;
-/** Number of microtask turns to wait, so that a caller behind a promise chain can still append to the next cycle. */
-const MICROTASK_TURNS = 8;
 
 /** Runs the commit cycles of one store, and owns its failure state. The store submits all appends and syncs to it. */
 export class GroupCommit {
@@ -72,8 +68,7 @@ export class GroupCommit {
   #filling: Cycle;
   readonly #spares: Cycle[] = [];
   #inFlight: Cycle | null = null;
-  /** Acknowledges the remainder of the previous cycle while the next one is in flight. */
-  #acknowledging: Promise<void> | null = null;
+
   #isRunning = false;
   #needsNewEpoch = false;
   /** The timer and deadline of the next sync for logs with a durability of `<n>ms`. */
@@ -356,13 +351,12 @@ export class GroupCommit {
       if (this.#mover.isMoving) await this.#finishMoving();
       await this.#handleFailure(cycle, error);
     }
-    const acknowledged = this.#acknowledge(cycle);
-    if (acknowledged !== undefined) await acknowledged;
+    await this.#acknowledge(cycle);
     if (this.#mover.isMoving) await this.#finishMoving();
     if (this.#betweenCyclesTask !== null) await this.#runBetween(cycle);
     if (this.failure === null) this.#checkpoints.afterCycle(cycle);
     this.#inFlight = null;
-    if (cycle.isAcknowledged) this.#recycle(cycle);
+    this.#recycle(cycle);
     this.#wake(this.#cycleWaiters);
   }
 
@@ -376,45 +370,13 @@ export class GroupCommit {
   }
 
   /**
-   * Resolves a cycle's appends, and gives their callers time to append again. The next cycle may start when the result
-   * resolves, or immediately if it is `undefined`. With few waiters, it waits only for pending microtasks. With many,
-   * it waits one event loop turn, because some callers need I/O first. Once the next cycle is large enough to keep the
-   * disk busy, it starts, and the remaining appends are acknowledged concurrently.
+   * Resolves a cycle's appends, and gives their callers time to append to the next cycle. With many waiters, it waits
+   * one event loop turn, because some callers need I/O first, unless the next cycle is already large enough.
    */
-  #acknowledge(cycle: Cycle): Promise<void> | undefined {
-    // With a single caller, there is nothing to batch, so do not wait.
-    const isSingleCaller = cycle.waiters === 1 && this.#acknowledging === null &&
-      !this.#filling.hasWork;
-    if (!isSingleCaller) return this.#acknowledgeAll(cycle);
-    if (!cycle.isAcknowledged) cycle.resolveSome(1);
-    return undefined;
-  }
-
-  async #acknowledgeAll(cycle: Cycle): Promise<void> {
-    // Preserve order by acknowledging the previous cycle's appends first.
-    if (this.#acknowledging !== null) await this.#acknowledging;
-    if (cycle.isAcknowledged) return;
-    let isFull = this.#isNextCycleFull;
-    while (!isFull && cycle.resolveSome(ACKNOWLEDGEMENTS_PER_TURN)) {
-      for (let turn = 0; turn < MICROTASK_TURNS; turn++) await undefined;
-      isFull = this.#isNextCycleFull;
-    }
-    if (!cycle.isAcknowledged) {
-      this.#acknowledging = this.#acknowledgeRest(cycle);
-    } else if (cycle.waiters > FEW_WAITERS && !isFull) {
-      await nextTurn(this.#store.clock);
-    } else {
-      for (let turn = 0; turn < MICROTASK_TURNS; turn++) await undefined;
-    }
-  }
-
-  async #acknowledgeRest(cycle: Cycle): Promise<void> {
-    do {
-      // Yield to other microtasks, so that the next cycle can start.
-      for (let turn = 0; turn < MICROTASK_TURNS; turn++) await undefined;
-    } while (cycle.resolveSome(ACKNOWLEDGEMENTS_PER_TURN));
-    this.#acknowledging = null;
-    if (cycle !== this.#inFlight) this.#recycle(cycle);
+  async #acknowledge(cycle: Cycle): Promise<void> {
+    if (cycle.isRejected) return;
+    cycle.resolveAll();
+    if (cycle.waiters > FEW_WAITERS && !this.#isNextCycleFull) await nextTurn(this.#store.clock);
   }
 
   /** Whether the next cycle is large enough to keep the disk busy. */
@@ -517,10 +479,7 @@ export class GroupCommit {
         if (extent.first.position <= log.extentsSyncedPosition) break;
       }
     }
-    const { data } = this.#layout;
-    for (let index = 0; index < data.length && !anyLogSyncsEveryWrite; index++) {
-      anyLogSyncsEveryWrite = data.at(index)!.log.durability === "each";
-    }
+    anyLogSyncsEveryWrite ||= this.#layout.data.some(({ log }) => log.durability === "each");
     if (anyLogSyncsEveryWrite) { for (const file of this.#journalDirty) addOnce(files, file); }
   }
 
@@ -537,7 +496,7 @@ export class GroupCommit {
       if (!isSynced) this.#markUnsynced(log);
     }
     for (let index = 0; index < journaled.length; index++) {
-      const { log } = data.at(index)!;
+      const { log } = data[index]!;
       const frame = journaled[index]!;
       const isSynced = cycle.mustSync || log.durability === "each";
       isAnySynced ||= isSynced;

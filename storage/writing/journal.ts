@@ -47,12 +47,6 @@ export interface JournalData {
   readonly parts: readonly BufferedRecords[];
 }
 
-/** The journal data of one cycle. It may have thousands of items, so `at` may reuse one object. */
-export interface JournalDataList {
-  readonly length: number;
-  at(index: number): JournalData | undefined;
-}
-
 /** A reusable description of the data record that is being written. */
 class DataRecord implements BufferedRecords {
   chunk!: Chunk;
@@ -139,7 +133,7 @@ export class Journal {
    */
   layOut(
     records: readonly CatalogRecord[],
-    data: JournalDataList,
+    data: readonly JournalData[],
     { hasAppends }: { hasAppends: boolean },
   ): number[] {
     this.#buffer.settle();
@@ -155,7 +149,7 @@ export class Journal {
     return journaled;
   }
 
-  #plan(records: readonly CatalogRecord[], data: JournalDataList): PlannedFrame[] {
+  #plan(records: readonly CatalogRecord[], data: readonly JournalData[]): PlannedFrame[] {
     const frames: PlannedFrame[] = [];
     for (const record of records) {
       this.#bytes.clear();
@@ -163,9 +157,7 @@ export class Journal {
       const bytes = this.#bytes.copy();
       this.#frameFor(frames, RECORD_HEADER_BYTES + bytes.length).records.push(bytes);
     }
-    for (let index = 0; index < data.length; index++) {
-      this.#frameFor(frames, bytesInJournal(data.at(index)!)).dataCount++;
-    }
+    for (const item of data) this.#frameFor(frames, bytesInJournal(item)).dataCount++;
     return frames;
   }
 
@@ -233,7 +225,7 @@ export class Journal {
   /** Encodes one frame. `journaled` has one frame number for each item of `data` that is already encoded. */
   #write(
     frame: PlannedFrame,
-    { data, journaled }: { data: JournalDataList; journaled: number[] },
+    { data, journaled }: { data: readonly JournalData[]; journaled: number[] },
   ): void {
     const extent = this.#extent!;
     const bytes = frameBytes(frame.bodyBytes);
@@ -245,7 +237,7 @@ export class Journal {
       at += RECORD_HEADER_BYTES + record.length;
     }
     for (let left = frame.dataCount; left > 0; left--) {
-      const record = this.#writeData(data.at(journaled.length)!, chunk, at);
+      const record = this.#writeData(data[journaled.length]!, chunk, at);
       journaled.push(this.#store.journaled.newFrame(record));
       at = record.end;
     }

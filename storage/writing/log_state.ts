@@ -5,7 +5,7 @@
  * @module
  */
 
-import { assert, DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
+import { assert, bisect, DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
 import {
   type ColdLocation,
   copyPoint,
@@ -16,6 +16,7 @@ import {
   fixedPoint,
   type LogImage,
   type LogPoint,
+  type LogTarget,
 } from "../layout/mod.ts";
 import type { CorruptionError, CorruptRange, Durability, RecordCounts } from "../common/mod.ts";
 import { NO_STAGED_FRAMES, type StagedFrame } from "./staging.ts";
@@ -55,7 +56,7 @@ export class LogState {
   journaledOnlyBytes = 0;
   /** The log's index in the cycle that is being filled, or -1 if it has no data there. */
   dirtyIndex = -1;
-  /** The log's data in that cycle. Empty if the data is a single short append. */
+  /** The log's data in that cycle. */
   stagedFrames: readonly StagedFrame[] = NO_STAGED_FRAMES;
   /** Whether the last cycle with records of this log wrote all of them to the log's extents. */
   writesToExtents = false;
@@ -178,15 +179,12 @@ export class LogState {
     return this.extents.reduce((sum, extent) => sum + extent.sizeBytes, 0);
   }
 
-  /** Returns the index of the extent that contains a position, or -1 if there is none. */
-  extentAt(position: number): number {
-    let low = 0, high = this.extents.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.extents[middle]!.first.position <= position) low = middle + 1;
-      else high = middle;
-    }
-    return low - 1;
+  /**
+   * Returns the index of the extent that contains a position or an offset, or -1 if there is none. If several extents
+   * start at the same offset, only the last one contains messages.
+   */
+  extentAt(at: number, measure: LogTarget["measure"] = "position"): number {
+    return bisect(this.extents.length, (index) => this.extents[index]!.first[measure] <= at) - 1;
   }
 
   /** Returns the end of an extent: the start of the next one, or `extentsWritten` for the last one. */

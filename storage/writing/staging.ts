@@ -97,7 +97,7 @@ export class ChunkPool {
   }
 }
 
-/** Complete records of one log in a buffer: a {@link StagedFrame}, a short append, or journaled records. */
+/** Complete records of one log in a buffer: a {@link StagedFrame}, or journaled records. */
 export interface BufferedRecords {
   readonly chunk: Chunk;
   readonly bodyStart: number;

@@ -35,11 +35,9 @@ const REVIEWED: Readonly<Record<string, string>> = {
   "server/features/compaction/key_map.ts": "checked",
   "server/protocols/text/put_parser.ts": "checked",
   "storage/common/crc32c.ts": "checksums",
-  "storage/disk/holes.ts": "a descriptor and a constant; offsets have 64 bits",
-  "storage/disk/page_cache.ts": "a descriptor and a constant",
+  "storage/disk/libc_calls.ts": "a descriptor and a constant; offsets have 64 bits",
   "storage/writing/eraser.ts": "read-only access",
   "storage/writing/journaled_records.ts": "checked",
-  "storage/writing/short_appends.ts": "checked",
   "world/real/output_capacity.ts": "a descriptor",
   "world/real/random.ts": "random bits",
 };

@@ -69,7 +69,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   staleRestForgotten: storeBug("E5: stale ranges survive a restart", "reused extent", {
     file: "storage/layout/checkpoint.ts",
-    from: ".bool(extent.hasStaleTail ?? false)",
+    from: ".bool(extent.hasStaleTail)",
     to: ".bool(false)",
   }),
   erasedJournalRewritten: storeBug("E5: the journal never rewrites erased data", "with holes", {

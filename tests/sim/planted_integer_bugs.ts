@@ -34,8 +34,8 @@ export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   journalCountOverflows: bug("a journal record has at most 2^31 positions", store("of one cycle"), {
     file: "storage/writing/cycle.ts",
-    from: " || !fitsJournalRecord(parts);",
-    to: ";",
+    from: "positionsOf(parts) <= FRAME_POSITIONS_MAX;",
+    to: "true;",
   }),
   replayedCountOverflows: bug(
     "frames that recovery merges have at most 2^31 positions",

@@ -77,10 +77,6 @@ export class TranscriptLogger implements Logger {
     this.#onLine = onLine;
   }
 
-  enabled(): boolean {
-    return true;
-  }
-
   log(level: LogLevel, message: string, fields: LogFields = {}): void {
     const details = Object.entries(fields).map(([key, value]) => ` ${key}=${value}`).join("");
     this.#transcript.add(this.#source, `${level} ${message}${details}`);

@@ -29,14 +29,14 @@ import {
   PREFIXES_MAX,
   resolveRange,
 } from "../object_store.ts";
-import { IrregularFileError, LinkedFolderError, PinnedFolder } from "./pinned_path.ts";
+import { IrregularFileError, LinkedDirectoryError, PinnedDirectory } from "./pinned_path.ts";
 
 /** The directory for temporary files. */
 export const UNFINISHED = ".unfinished";
 /** Pattern of this store's temporary file names. Cleanup removes no other files. */
 const UNFINISHED_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** Maximum number of entries in a directory. A listing holds all their names in memory. */
-const FOLDER_ENTRIES_MAX = 1_000_000;
+const DIRECTORY_ENTRIES_MAX = 1_000_000;
 /** Age at which an unmodified temporary file is considered left over from a crash, in milliseconds. */
 const ABANDONED_MS = 3_600_000;
 /** Sync interval for large files, in bytes. Syncing a gigabyte in one call would stall other users of the disk. */
@@ -45,7 +45,7 @@ const COPY_CHUNK_BYTES = 1024 * 1024;
 /** Not world-readable, because objects contain all messages and the users' password hashes. */
 const FILE_MODE = 0o660;
 const OWNER_MODE = 0o600;
-const FOLDER_MODE = 0o770;
+const DIRECTORY_MODE = 0o770;
 /** Maximum number of rename attempts. A concurrent `delete` may remove the empty target directory. */
 const NAMING_ATTEMPTS = 5;
 
@@ -87,50 +87,45 @@ export class DirectoryStore implements ObjectStore {
 
   async head(name: string): Promise<ObjectHead | null> {
     const { entry, parts } = splitName(name);
-    const info = await this.#withStoreErrors("stat", name, async () => {
+    const info = await this.#unlessMissing("stat", name, async () => {
       await using chain = await this.#openChain(parts);
       return infoOf(name, await Deno.lstat(chain.last.pathOf(entry)));
-    }).catch(nullIfMissing);
+    });
     if (info !== null) this.#tops.add(topOf(name));
     return info && { ...info, crc32c: null };
   }
 
   async list(prefix: string, { after = "" } = {}): Promise<ObjectPage> {
     const objects: ObjectInfo[] = [];
-    const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-    for await (const object of this.#walk(folder, { prefix, after })) {
+    const directory = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+    for await (const object of this.#walk(directory, { prefix, after })) {
       if (objects.length === PAGE_OBJECTS_MAX) return { objects, hasMore: true };
       objects.push(object);
     }
     return { objects, hasMore: false };
   }
 
-  async prefixes(folder: string): Promise<string[]> {
-    await using chain = await this.#openForList(folder);
-    const all = chain === null ? [] : await this.#namesIn(folder, chain.last);
+  async prefixes(directory: string): Promise<string[]> {
+    await using chain = await this.#openForList(directory);
+    const all = chain === null ? [] : await this.#namesIn(directory, chain.last);
     const names = all.filter((name) => name.endsWith("/"));
     if (names.length > PREFIXES_MAX) {
       throw new ObjectStoreError(
         "invalid",
-        `${this.url}/${folder} has more than ${PREFIXES_MAX} subdirectories`,
+        `${this.url}/${directory} has more than ${PREFIXES_MAX} subdirectories`,
       );
     }
-    return names.map((name) => name.slice(folder.length, -1));
+    return names.map((name) => name.slice(directory.length, -1));
   }
 
   async delete(name: string): Promise<void> {
     const { entry, parts } = splitName(name);
-    await using chain = await this.#withStoreErrors("delete", name, () => this.#openChain(parts))
-      .catch(
-        nullIfMissing,
-      );
+    await using chain = await this.#unlessMissing("delete", name, () => this.#openChain(parts));
     if (chain === null) return;
-    await this.#withStoreErrors("delete", name, () => Deno.remove(chain.last.pathOf(entry))).catch(
-      nullIfMissing,
-    );
+    await this.#unlessMissing("delete", name, () => Deno.remove(chain.last.pathOf(entry)));
     try {
       for (let depth = parts.length - 1; depth >= 0; depth--) {
-        await rmdir(chain.folders[depth]!.pathOf(parts[depth]!));
+        await rmdir(chain.directories[depth]!.pathOf(parts[depth]!));
       }
       this.#tops.delete(topOf(name));
     } catch {
@@ -163,13 +158,13 @@ export class DirectoryStore implements ObjectStore {
   }
 
   /** Opens the root, and then each path component relative to its parent. */
-  async #openChain(parts: readonly string[], { creates = false } = {}): Promise<FolderChain> {
-    const chain = new FolderChain(await PinnedFolder.openRoot(this.#root));
+  async #openChain(parts: readonly string[], { creates = false } = {}): Promise<DirectoryChain> {
+    const chain = new DirectoryChain(await PinnedDirectory.openRoot(this.#root));
     try {
       for (const [depth, part] of parts.entries()) {
-        const isKnown = depth === 0 && this.#tops.has(part);
-        if (creates && !isKnown) await makeFolder(chain.last.pathOf(part));
-        chain.folders.push(await chain.last.openFolder(part));
+        const isTracked = depth === 0 && this.#tops.has(part);
+        if (creates && !isTracked) await makeDirectory(chain.last.pathOf(part));
+        chain.directories.push(await chain.last.openDirectory(part));
       }
       return chain;
     } catch (error) {
@@ -186,11 +181,11 @@ export class DirectoryStore implements ObjectStore {
     });
   }
 
-  /** Opens a directory for listing, or returns `null` if it is missing. `folder` is empty or ends with a slash. */
-  #openForList(folder: string): Promise<FolderChain | null> {
-    if (folder !== "") checkObjectName(folder.slice(0, -1));
-    const parts = folder.split("/").slice(0, -1);
-    return this.#withStoreErrors("list", folder, () => this.#openChain(parts)).catch(nullIfMissing);
+  /** Opens a directory for listing, or returns `null` if it is missing. `directory` is empty or ends with a slash. */
+  #openForList(directory: string): Promise<DirectoryChain | null> {
+    if (directory !== "") checkObjectName(directory.slice(0, -1));
+    const parts = directory.split("/").slice(0, -1);
+    return this.#unlessMissing("list", directory, () => this.#openChain(parts));
   }
 
   async #write(
@@ -242,14 +237,16 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async #maybeCleanUp(folder: PinnedFolder, newFile: Deno.FsFile): Promise<void> {
+  async #maybeCleanUp(directory: PinnedDirectory, newFile: Deno.FsFile): Promise<void> {
     if (performance.now() - this.#cleanedUpMs < ABANDONED_MS) return;
     this.#cleanedUpMs = performance.now();
     const nowMs = (await newFile.stat()).mtime!.getTime();
-    for await (const { name } of Deno.readDir(folder.path)) {
+    for await (const { name } of Deno.readDir(directory.path)) {
       if (!UNFINISHED_NAME.test(name)) continue;
-      const { isFile, mtime } = await Deno.lstat(folder.pathOf(name));
-      if (isFile && nowMs - mtime!.getTime() > ABANDONED_MS) await Deno.remove(folder.pathOf(name));
+      const { isFile, mtime } = await Deno.lstat(directory.pathOf(name));
+      if (isFile && nowMs - mtime!.getTime() > ABANDONED_MS) {
+        await Deno.remove(directory.pathOf(name));
+      }
     }
   }
 
@@ -264,35 +261,33 @@ export class DirectoryStore implements ObjectStore {
         const path = chain.last.pathOf(entry);
         await (isCreateOnly ? link(unfinished, path) : Deno.rename(unfinished, path));
         // Sync every ancestor, because another writer may have created one without syncing it yet.
-        for (const folder of chain.folders) await folder.sync();
+        for (const directory of chain.directories) await directory.sync();
         return;
       } catch (error) {
         if ((error as { code?: string }).code !== "ENOENT" || attempt === NAMING_ATTEMPTS) {
           throw error;
         }
-        await this.#forgetIfDeleted(topOf(name));
+        await this.#untrackIfDeleted(topOf(name));
       }
     }
   }
 
   async *#walk(
-    folder: string,
+    directory: string,
     wanted: { prefix: string; after: string },
   ): AsyncGenerator<ObjectInfo> {
     const { after, prefix } = wanted;
-    await using chain = await this.#openForList(folder);
+    await using chain = await this.#openForList(directory);
     if (chain === null) return;
     // Otherwise the number of open descriptors would be quadratic in the directory depth.
     await chain.closeParents();
-    for (const name of await this.#namesIn(folder, chain.last)) {
+    for (const name of await this.#namesIn(directory, chain.last)) {
       if (!name.startsWith(prefix)) continue;
       if (name.endsWith("/")) {
         if (name > after || after.startsWith(name)) yield* this.#walk(name, wanted);
       } else if (name > after) {
-        const path = chain.last.pathOf(name.slice(folder.length));
-        const found = await this.#withStoreErrors("stat", name, () => Deno.lstat(path)).catch(
-          nullIfMissing,
-        );
+        const path = chain.last.pathOf(name.slice(directory.length));
+        const found = await this.#unlessMissing("stat", name, () => Deno.lstat(path));
         const info = found && infoOf(name, found);
         if (info !== null) yield info;
       }
@@ -300,27 +295,37 @@ export class DirectoryStore implements ObjectStore {
   }
 
   /** Returns the sorted full names of a directory's entries. Subdirectories end with a slash. */
-  async #namesIn(folder: string, opened: PinnedFolder): Promise<string[]> {
+  async #namesIn(directory: string, opened: PinnedDirectory): Promise<string[]> {
     const names: string[] = [];
-    await this.#withStoreErrors("list", folder, async () => {
+    await this.#unlessMissing("list", directory, async () => {
       for await (const { isDirectory, name } of Deno.readDir(opened.path)) {
-        if (isObjectName(folder + name)) names.push(`${folder}${name}${isDirectory ? "/" : ""}`);
-        if (names.length <= FOLDER_ENTRIES_MAX) continue;
+        if (isObjectName(directory + name)) {
+          names.push(`${directory}${name}${isDirectory ? "/" : ""}`);
+        }
+        if (names.length <= DIRECTORY_ENTRIES_MAX) continue;
         throw new ObjectStoreError(
           "invalid",
-          `${this.url}/${folder} has more than ${FOLDER_ENTRIES_MAX} entries`,
+          `${this.url}/${directory} has more than ${DIRECTORY_ENTRIES_MAX} entries`,
         );
       }
-    }).catch(nullIfMissing);
+    });
     return names.sort();
   }
 
   /** Stops tracking `top` if it was deleted. An unmount would have removed the other top-level directories too. */
-  async #forgetIfDeleted(top: string): Promise<void> {
-    const exists = (folder: string) => isDirectory(resolve(this.#root, folder));
+  async #untrackIfDeleted(top: string): Promise<void> {
+    const exists = (directory: string) => isDirectory(resolve(this.#root, directory));
     const others = [...this.#tops].filter((other) => other !== top && other !== "");
     if (!this.#tops.has(top) || others.length === 0 || await exists(top)) return;
     if ((await Promise.all(others.map(exists))).includes(true)) this.#tops.delete(top);
+  }
+
+  /** Like {@link #withStoreErrors}, but returns `null` if the object or directory is missing. */
+  #unlessMissing<T>(verb: string, name: string, work: () => Promise<T>): Promise<T | null> {
+    return this.#withStoreErrors(verb, name, work).catch((error: ObjectStoreError) => {
+      if (error.kind === "missing") return null;
+      throw error;
+    });
   }
 
   /** Runs `work`, and converts its errors to `ObjectStoreError`. */
@@ -333,12 +338,12 @@ export class DirectoryStore implements ObjectStore {
       // Strip the path from the system's message. It points into /proc, and would not help the operator.
       const reason = message.replace(/^E[A-Z]+: /, "").split(/ \(os error|, \w+ '/)[0];
       const text = `failed to ${verb} ${this.url}/${name}: ${reason}`;
-      if (error instanceof LinkedFolderError) throw new ObjectStoreError("denied", text);
+      if (error instanceof LinkedDirectoryError) throw new ObjectStoreError("denied", text);
       if (error instanceof IrregularFileError || code === "ENAMETOOLONG") {
         throw new ObjectStoreError("invalid", text);
       }
       if (code === "ENOENT" || code === "ENOTDIR") {
-        await this.#forgetIfDeleted(topOf(name));
+        await this.#untrackIfDeleted(topOf(name));
         const needed = resolve(this.#root, this.#tops.has(topOf(name)) ? topOf(name) : "");
         if (!await isDirectory(needed)) {
           throw new ObjectStoreError("noBucket", `directory ${needed} does not exist`);
@@ -354,20 +359,20 @@ export class DirectoryStore implements ObjectStore {
 }
 
 /** The open directories of a path, starting at the root. */
-class FolderChain implements AsyncDisposable {
-  readonly folders: PinnedFolder[];
+class DirectoryChain implements AsyncDisposable {
+  readonly directories: PinnedDirectory[];
 
-  constructor(root: PinnedFolder) {
-    this.folders = [root];
+  constructor(root: PinnedDirectory) {
+    this.directories = [root];
   }
 
-  get last(): PinnedFolder {
-    return this.folders.at(-1)!;
+  get last(): PinnedDirectory {
+    return this.directories.at(-1)!;
   }
 
   async closeParents(): Promise<void> {
-    for (const folder of this.folders.splice(0, this.folders.length - 1)) {
-      await folder[Symbol.asyncDispose]();
+    for (const directory of this.directories.splice(0, this.directories.length - 1)) {
+      await directory[Symbol.asyncDispose]();
     }
   }
 
@@ -396,17 +401,12 @@ function infoOf(name: string, { isFile, mtime, size }: Deno.FileInfo): ObjectInf
     : null;
 }
 
-function nullIfMissing(error: ObjectStoreError): null {
-  if (error.kind === "missing") return null;
-  throw error;
-}
-
 function isDirectory(path: string): Promise<boolean> {
   return Deno.stat(path).then((info) => info.isDirectory, () => false);
 }
 
-async function makeFolder(path: string): Promise<void> {
-  await Deno.mkdir(path, { mode: FOLDER_MODE }).catch((error) => {
+async function makeDirectory(path: string): Promise<void> {
+  await Deno.mkdir(path, { mode: DIRECTORY_MODE }).catch((error) => {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
   });
 }

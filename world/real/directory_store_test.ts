@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { inFolder, skippable } from "../../tests/helpers/world/mod.ts";
 import { checkObjectStore } from "../../tests/helpers/world/object_store_contract.ts";
 import { DirectoryStore } from "./directory_store.ts";
-import { PinnedFolder } from "./pinned_path.ts";
+import { PinnedDirectory } from "./pinned_path.ts";
 
 const ONE = new Uint8Array(1);
 const WHOLE = { bytesMax: 100 };
@@ -164,7 +164,7 @@ Deno.test({
   fn: () =>
     inFolder(async (path) => {
       const { assertUntouched, bucket, outside, store } = await besideSecret(path);
-      const name = `a/${SECRET}`, { openFolder } = PinnedFolder.prototype;
+      const name = `a/${SECRET}`, { openDirectory } = PinnedDirectory.prototype;
       const calls = [
         async () => assert.deepEqual((await store.get(name, WHOLE)).bytes, ONE),
         async () => assert.equal((await store.head(name))!.lengthBytes, 1),
@@ -175,14 +175,14 @@ Deno.test({
       for (const [at, call] of calls.entries()) {
         await store.put(name, ONE);
         // The attacker wins the race: the swap comes right after the check.
-        PinnedFolder.prototype.openFolder = async function (entry) {
-          const opened = await openFolder.call(this, entry);
+        PinnedDirectory.prototype.openDirectory = async function (entry) {
+          const opened = await openDirectory.call(this, entry);
           if (entry !== "a") return opened;
           await Deno.rename(`${bucket}/a`, `${bucket}/moved${at}`);
           await Deno.symlink(outside, `${bucket}/a`);
           return opened;
         };
-        await call().finally(() => PinnedFolder.prototype.openFolder = openFolder);
+        await call().finally(() => PinnedDirectory.prototype.openDirectory = openDirectory);
         assertUntouched();
         await Deno.remove(`${bucket}/a`);
         await Deno.mkdir(`${bucket}/a`);

@@ -18,71 +18,53 @@ export type LogThreshold = LogLevel | "off";
 /** Writes a formatted line, including its newline. */
 export type LogSink = (line: string) => void;
 
-/** Options of both loggers. */
+/** Options of {@link LineLogger}. */
 export interface LineLoggerOptions {
   threshold: LogThreshold;
   sink: LogSink;
   clock: Clock;
+  /** Default: `text`. */
+  format?: keyof typeof FORMATS;
   /** Added to every line. */
   fields?: LogFields;
 }
 
-abstract class LineLogger implements Logger {
-  protected readonly options: LineLoggerOptions;
-  protected readonly fields: LogFields;
-  readonly #rank: number;
+interface Line {
+  time: string;
+  level: LogLevel;
+  message: string;
+}
+
+const FORMATS = {
+  /** `2026-11-20T10:00:00.000Z INFO  Listening port=6001`. Quotes values where necessary. */
+  text({ level, message, time }: Line, fields: LogFields): string {
+    let text = `${time} ${level.toUpperCase().padEnd(5)} ${printableText(message)}`;
+    for (const [key, value] of Object.entries(fields)) {
+      if (value !== undefined) text += ` ${key}=${quoteWhereNeeded(value)}`;
+    }
+    return text;
+  },
+  /** `{"time":…,"level":…,"message":…, …fields}`. Fields can't replace the first three. */
+  json: (line: Line, fields: LogFields): string => printableJson({ ...line, ...fields, ...line }),
+};
+
+/** Writes one line per event to a sink. */
+export class LineLogger implements Logger {
+  readonly #options: LineLoggerOptions;
 
   constructor(options: LineLoggerOptions) {
-    this.options = options;
-    this.fields = options.fields ?? {};
-    this.#rank = options.threshold === "off"
-      ? LOG_LEVELS.length
-      : LOG_LEVELS.indexOf(options.threshold);
-  }
-
-  enabled(level: LogLevel): boolean {
-    return LOG_LEVELS.indexOf(level) >= this.#rank;
+    this.#options = options;
   }
 
   log(level: LogLevel, message: string, fields?: LogFields): void {
-    if (!this.enabled(level)) return;
-    const time = new Date(this.options.clock.wallMs()).toISOString();
-    this.options.sink(this.format(time, level, { message, fields: { ...this.fields, ...fields } }));
+    const { clock, fields: inherited, format = "text", sink, threshold } = this.#options;
+    if (threshold === "off" || LOG_LEVELS.indexOf(level) < LOG_LEVELS.indexOf(threshold)) return;
+    const time = new Date(clock.wallMs()).toISOString();
+    sink(FORMATS[format]({ time, level, message }, { ...inherited, ...fields }) + "\n");
   }
 
-  abstract child(fields: LogFields): Logger;
-  protected abstract format(time: string, level: LogLevel, line: Line): string;
-}
-
-interface Line {
-  message: string;
-  fields: LogFields;
-}
-
-/** Writes one line per event: `2026-11-20T10:00:00.000Z INFO  Listening port=6001`. Quotes values where necessary. */
-export class ConsoleLogger extends LineLogger {
   child(fields: LogFields): Logger {
-    return new ConsoleLogger({ ...this.options, fields: { ...this.fields, ...fields } });
-  }
-
-  protected format(time: string, level: LogLevel, line: Line): string {
-    let text = `${time} ${level.toUpperCase().padEnd(5)} ${printableText(line.message)}`;
-    for (const [key, value] of Object.entries(line.fields)) {
-      if (value !== undefined) text += ` ${key}=${quoteWhereNeeded(value)}`;
-    }
-    return text + "\n";
-  }
-}
-
-/** Writes `{"time":…,"level":…,"message":…, …fields}` on one line. Fields can't replace the first three. */
-export class JsonLogger extends LineLogger {
-  child(fields: LogFields): Logger {
-    return new JsonLogger({ ...this.options, fields: { ...this.fields, ...fields } });
-  }
-
-  protected format(time: string, level: LogLevel, line: Line): string {
-    const head = { time, level, message: line.message };
-    return printableJson({ ...head, ...line.fields, ...head }) + "\n";
+    return new LineLogger({ ...this.#options, fields: { ...this.#options.fields, ...fields } });
   }
 }
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { ConsoleLogger, JsonLogger, LogFile } from "./logger.ts";
+import { LineLogger, LogFile } from "./logger.ts";
 
-Deno.test("ConsoleLogger writes one line per event, whatever characters it contains", () => {
+Deno.test("LineLogger writes one line per event, whatever characters it contains", () => {
   const lines: string[] = [];
   const sink = (line: string) => lines.push(line);
-  const logger = new ConsoleLogger({ threshold: "info", sink, clock: new SimClock() });
+  const logger = new LineLogger({ threshold: "info", sink, clock: new SimClock() });
   logger.log("debug", "not this");
   logger.child({ node: 1 }).log("warn", "Two\nlines", { path: "a b", port: 80, gone: undefined });
   assert.deepEqual(lines, [
@@ -16,13 +16,17 @@ Deno.test("ConsoleLogger writes one line per event, whatever characters it conta
     lines[1],
     '2026-01-01T00:00:00.000Z WARN  refused: \\x1b[2J reason="\\u001b[2J\\u009b2J"\n',
   );
-  assert.equal(logger.enabled("debug"), false);
 });
 
-Deno.test("JsonLogger does not let fields replace time, level and message", () => {
+Deno.test("LineLogger in JSON format does not let fields replace time, level and message", () => {
   const lines: string[] = [];
   const sink = (line: string) => lines.push(line);
-  const logger = new JsonLogger({ threshold: "debug", sink, clock: new SimClock() });
+  const logger = new LineLogger({
+    format: "json",
+    threshold: "debug",
+    sink,
+    clock: new SimClock(),
+  });
   logger.child({ node: 1 }).log("info", "Listening", { message: "other", port: 80 });
   assert.deepEqual(JSON.parse(lines[0]!), {
     time: "2026-01-01T00:00:00.000Z",
@@ -33,9 +37,9 @@ Deno.test("JsonLogger does not let fields replace time, level and message", () =
   });
 });
 
-Deno.test("ConsoleLogger writes nothing if the threshold is off", () => {
+Deno.test("LineLogger writes nothing if the threshold is off", () => {
   const sink = () => assert.fail("a line was written");
-  const logger = new ConsoleLogger({ threshold: "off", sink, clock: new SimClock() });
+  const logger = new LineLogger({ threshold: "off", sink, clock: new SimClock() });
   logger.log("error", "nothing");
 });
 
@@ -44,7 +48,12 @@ Deno.test("LogFile appends to an existing file, and reopen() starts a new one af
   const path = `${folder}/log`;
   await Deno.writeTextFile(path, "before\n");
   const file = new LogFile(path);
-  const logger = new JsonLogger({ threshold: "info", sink: file.sink, clock: new SimClock() });
+  const logger = new LineLogger({
+    format: "json",
+    threshold: "info",
+    sink: file.sink,
+    clock: new SimClock(),
+  });
   logger.log("info", "after");
   await Deno.rename(path, `${path}.1`);
   logger.log("info", "moved");

@@ -23,13 +23,13 @@ const DESCRIPTORS = "/proc/self/fd";
 const HAS_DESCRIPTORS = Deno.build.os === "linux" && existsSync(DESCRIPTORS);
 
 /** An entry that should be a directory is a symbolic link. */
-export class LinkedFolderError extends Error {}
+export class LinkedDirectoryError extends Error {}
 
 /** An entry that should be a regular file is a symbolic link, a directory, a FIFO, a socket or a device. */
 export class IrregularFileError extends Error {}
 
 /** An open directory. Its methods throw system errors that have a `code`. */
-export class PinnedFolder implements AsyncDisposable {
+export class PinnedDirectory implements AsyncDisposable {
   /** Refers to this directory until it is closed, even if the original path is renamed or replaced. */
   readonly path: string;
   readonly #handle: FileHandle | null;
@@ -40,12 +40,12 @@ export class PinnedFolder implements AsyncDisposable {
   }
 
   /** Opens a path that the operator configured. It may contain symbolic links. */
-  static async openRoot(path: string): Promise<PinnedFolder> {
+  static async openRoot(path: string): Promise<PinnedDirectory> {
     if (HAS_DESCRIPTORS) {
-      return new PinnedFolder(path, await open(path, O_PATH | constants.O_DIRECTORY));
+      return new PinnedDirectory(path, await open(path, O_PATH | constants.O_DIRECTORY));
     }
     await stat(`${path}/.`);
-    return new PinnedFolder(path, null);
+    return new PinnedDirectory(path, null);
   }
 
   /** Returns an entry's path. ⛔ Use it only in calls that follow no link: lstat, mkdir, rename, unlink, `O_EXCL`. */
@@ -53,15 +53,15 @@ export class PinnedFolder implements AsyncDisposable {
     return `${this.path}/${entry}`;
   }
 
-  /** Opens a subdirectory. @throws {LinkedFolderError} */
-  async openFolder(entry: string): Promise<PinnedFolder> {
+  /** Opens a subdirectory. @throws {LinkedDirectoryError} */
+  async openDirectory(entry: string): Promise<PinnedDirectory> {
     const path = this.pathOf(entry);
     if (!HAS_DESCRIPTORS) {
       await rejectSymlink(path, entry);
-      return await PinnedFolder.openRoot(path);
+      return await PinnedDirectory.openRoot(path);
     }
     try {
-      return new PinnedFolder(
+      return new PinnedDirectory(
         path,
         await open(path, O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW),
       );
@@ -93,7 +93,7 @@ export class PinnedFolder implements AsyncDisposable {
 
 async function rejectSymlink(path: string, entry: string): Promise<void> {
   if (!(await lstat(path)).isSymbolicLink()) return;
-  throw new LinkedFolderError(
+  throw new LinkedDirectoryError(
     `${entry} is a symbolic link, which Walrus does not follow inside a bucket. Remove it, or use a bind mount`,
   );
 }

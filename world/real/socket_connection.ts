@@ -6,7 +6,13 @@
 
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { type Address, type Connection, formatAddress, NetworkError } from "../network.ts";
+import {
+  type Address,
+  type Connection,
+  formatAddress,
+  NetworkError,
+  networkErrorOf,
+} from "../network.ts";
 
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop connections that are
@@ -54,7 +60,7 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
     const fail = (error: Error) => {
       clearTimeout(timer);
       below.destroy();
-      reject(networkErrorOf(error, action));
+      reject(socketErrorOf(error, action));
     };
     for (const one of new Set([below, socket])) one.on("error", fail);
     socket.once("close", () => fail(new Error(CLOSED_EARLY)));
@@ -105,7 +111,7 @@ export class SocketConnection implements Connection {
       this.#wake();
     });
     socket.on("error", (error) => {
-      this.#failure = networkErrorOf(error, `Connection with ${remote} failed`);
+      this.#failure = socketErrorOf(error, `Connection with ${remote} failed`);
       this.#wake();
     });
     for (const event of ["end", "close"]) {
@@ -137,7 +143,7 @@ export class SocketConnection implements Connection {
     if (bytes.length === 0) return Promise.resolve();
     return new Promise((resolve, reject) => {
       this.#socket.write(bytes, (error) => {
-        if (error) reject(networkErrorOf(error, `Connection with ${this.remote} failed`));
+        if (error) reject(socketErrorOf(error, `Connection with ${this.remote} failed`));
         else resolve();
       });
     });
@@ -177,29 +183,20 @@ function handleOf(socket: Socket): { readStop(): void; readStart(): void } | nul
 }
 
 /** Converts a socket error to a `NetworkError`. */
-function networkErrorOf(error: NodeJS.ErrnoException, action: string): NetworkError {
+function socketErrorOf(error: NodeJS.ErrnoException, action: string): NetworkError {
   if (error instanceof NetworkError) return error; // from the underlying connection
   // A host name with several addresses yields one error per address.
   const all: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [];
-  const [code, reason] = reasonOf(all.find(({ code }) => code !== "ECONNREFUSED") ?? error);
-  const end = /[.?]$/.test(reason) ? "" : ".";
-  return new NetworkError(code, `${action}: ${reason}${end}`, { cause: error });
+  const worst = all.find(({ code }) => code !== "ECONNREFUSED") ?? error;
+  return networkErrorOf(action, { code: worst.code, reason: reasonOf(worst) }, { cause: error });
 }
 
-function reasonOf({ code, message }: NodeJS.ErrnoException): [NetworkError["code"], string] {
-  switch (code) {
-    case "ECONNREFUSED":
-      return ["Refused", "connection refused"];
-    case "ENOTFOUND":
-      return ["AddressNotAvailable", "unknown host"];
-    case "ERR_SSL_WRONG_VERSION_NUMBER":
-      return ["Other", "the peer does not use TLS"];
-  }
-  if (UNTRUSTED.has(code ?? "")) {
+function reasonOf({ code = "", message }: NodeJS.ErrnoException): string {
+  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "the peer does not use TLS";
+  if (UNTRUSTED.has(code)) {
     // Deno reports the same code for both cases.
-    const why = "the peer's certificate has expired or is not signed by a trusted CA";
-    return ["Other", `${why} (${code})`];
+    return `the peer's certificate has expired or is not signed by a trusted CA (${code})`;
   }
-  if (message.includes("before secure TLS connection")) return ["Other", CLOSED_EARLY];
-  return ["Other", message || code || "unknown reason"];
+  if (message.includes("before secure TLS connection")) return CLOSED_EARLY;
+  return message || code || "unknown reason";
 }

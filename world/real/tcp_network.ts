@@ -143,23 +143,9 @@ export class RuntimeConnection implements Connection {
 
 /** Converts a Deno error to a `NetworkError`. */
 export function networkErrorFrom(error: unknown, action: string): NetworkError {
-  const options = { cause: error };
-  const { errors } = Deno;
-  if (error instanceof errors.AddrInUse) {
-    return networkErrorOf("AddressInUse", action, options);
-  }
-  if (error instanceof errors.AddrNotAvailable) {
-    return networkErrorOf("AddressNotAvailable", action, options);
-  }
-  if (error instanceof errors.ConnectionRefused) {
-    return networkErrorOf("Refused", action, options);
-  }
-  if (error instanceof errors.TimedOut) {
-    return new NetworkError("Timeout", `${action}: timed out.`, options);
-  }
   const reason = errorMessage(error);
-  if (reason.includes("lookup address information")) {
-    return new NetworkError("AddressNotAvailable", `${action}: unknown host.`, options);
-  }
-  return new NetworkError("Other", `${action}: ${reason.replace(/\.$/, "")}.`, options);
+  // Deno sets no code for a failed DNS lookup.
+  const isUnknownHost = reason.includes("lookup address information");
+  const code = isUnknownHost ? "ENOTFOUND" : (error as NodeJS.ErrnoException).code;
+  return networkErrorOf(action, { code, reason }, { cause: error });
 }

@@ -6,7 +6,7 @@
 
 import { basename, dirname } from "node:path";
 import type { Connection, Listener } from "../network.ts";
-import { PinnedFolder } from "./pinned_path.ts";
+import { PinnedDirectory } from "./pinned_path.ts";
 import { RuntimeConnection, RuntimeListener } from "./tcp_network.ts";
 
 /** Maximum length of a socket path, in bytes. `sun_path` has 104 on macOS and 108 on Linux, including the NUL. */
@@ -45,10 +45,10 @@ export async function connectToUnixSocket(path: string): Promise<Connection> {
 /** Shortens a long path by referring to its directory through a file descriptor. This works only on Linux. */
 async function shortPathOf(path: string): Promise<{ path: string } & AsyncDisposable> {
   const isShort = new TextEncoder().encode(path).length <= PATH_BYTES_MAX;
-  const folder = isShort ? null : await PinnedFolder.openRoot(dirname(path));
+  const directory = isShort ? null : await PinnedDirectory.openRoot(dirname(path));
   return {
-    path: folder?.pathOf(basename(path)) ?? path,
-    [Symbol.asyncDispose]: async () => await folder?.[Symbol.asyncDispose](),
+    path: directory?.pathOf(basename(path)) ?? path,
+    [Symbol.asyncDispose]: async () => await directory?.[Symbol.asyncDispose](),
   };
 }
 

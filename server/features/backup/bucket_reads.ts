@@ -6,14 +6,8 @@
  */
 
 import { type ReadLimits, type ReadResult, RecordReader } from "../../../storage/mod.ts";
-import { type Clock, MalformedError } from "../../../world/mod.ts";
-import {
-  bisect,
-  BoundedMap,
-  REQUEST_TIMEOUT_MS,
-  UnavailableError,
-  withLimit,
-} from "../../common/mod.ts";
+import { bisect, type Clock, MalformedError } from "../../../world/mod.ts";
+import { BoundedMap, REQUEST_TIMEOUT_MS, UnavailableError, withLimit } from "../../common/mod.ts";
 import {
   foldedRangeOf,
   isFolded,

@@ -20,6 +20,7 @@
  */
 
 import {
+  bisect,
   ByteWriter,
   getU64,
   MalformedError,
@@ -28,7 +29,6 @@ import {
   sha256Of,
   timestamp,
 } from "../../../world/mod.ts";
-import { bisect } from "../../common/mod.ts";
 import {
   type FoldedRange,
   type FoldedSegment,

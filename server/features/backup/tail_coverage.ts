@@ -4,7 +4,8 @@
  * @module
  */
 
-import { bisect, segmentSubject } from "../../common/mod.ts";
+import { bisect } from "../../../world/mod.ts";
+import { segmentSubject } from "../../common/mod.ts";
 import type { ChunkId } from "./names.ts";
 
 /** Positions of one segment. A partition name never reuses a segment number, so the topic epoch is not needed. */

@@ -21,7 +21,7 @@
  * @module
  */
 
-import { bisect } from "../../common/mod.ts";
+import { bisect } from "../../../world/mod.ts";
 import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
 import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
 import type {

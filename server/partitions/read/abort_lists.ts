@@ -4,8 +4,8 @@
  * @module
  */
 
-import { bool, nextTurn, string, struct, u32, u64 } from "../../../world/mod.ts";
-import { bisect, RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
+import { bisect, bool, nextTurn, string, struct, u32, u64 } from "../../../world/mod.ts";
+import { RemoteCorruptionError, UnavailableError } from "../../common/mod.ts";
 import { isHole, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   type AbortedRange,

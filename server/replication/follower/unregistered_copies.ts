@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Clock } from "../../../world/mod.ts";
-import { bisect, COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
+import { bisect, type Clock } from "../../../world/mod.ts";
+import { COMPLETE_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 
 /**
  * How long an unregistered copy is retained, in milliseconds. Within this time, the repair either verifies and

@@ -10,13 +10,13 @@ import { type Log, NO_RECORDS, type RecordBatch } from "../../../storage/mod.ts"
 import {
   assert,
   Backoff,
+  bisect,
   type Clock,
   type Random,
   type TurnTask,
   type TurnTasks,
 } from "../../../world/mod.ts";
 import type { ReplicaExtent, ReplicateResponse } from "../follower/mod.ts";
-import { bisect } from "../../common/mod.ts";
 import { readWholeBatches, type SegmentTarget } from "../segment/mod.ts";
 import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";

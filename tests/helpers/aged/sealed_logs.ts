@@ -181,6 +181,7 @@ class SparseFiles {
       first: { position, offset: position, payload },
       usedBytes: sizeBytes,
       lastControl: -1,
+      hasStaleTail: false,
     });
     this.#start += sizeBytes;
     if (this.#start === fileBytesMax) this.endFile();

@@ -20,9 +20,7 @@ export interface Member {
 /** Stores warnings and errors, so that the test can check them. */
 class RecordingLogger implements Logger {
   constructor(readonly lines: string[]) {}
-  enabled(): boolean {
-    return true;
-  }
+
   log(level: LogLevel, message: string, fields?: LogFields): void {
     if (level === "warn" || level === "error") {
       this.lines.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`);

@@ -5,9 +5,8 @@
  * @module
  */
 
-import type { Clock, Random } from "../../../../world/mod.ts";
+import { bisect, type Clock, type Random } from "../../../../world/mod.ts";
 import {
-  bisect,
   forEachConcurrently,
   LinearSearch,
   RejectedError,
