@@ -23,14 +23,14 @@ import { EXIT } from "./common/mod.ts";
 import { BufferedOutput } from "./dump.ts";
 import { alignedTable } from "./shell/cluster_view.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
-import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.ts";
+import type { BackupFlags, RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 import { bytesText, counted, grouped } from "../world/units.ts";
 
 /** Prints what a restore would recover, and returns the exit code. Reads only object listings and indexes. */
-export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promise<number> {
-  return withPlan(flags, parts, async (plan) => {
+export function describeBackup(flags: RestoreFlags, deps: RestoreDeps): Promise<number> {
+  return withPlan(flags, deps, async (plan) => {
     const { backup: { restorePoints }, coordinator, partitions, state } = plan;
     const rows = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(([name, all]) => {
       const sum = (of: (planned: PlannedPartition) => number) =>
@@ -41,7 +41,7 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       return [name, grouped(all.length), grouped(offsets), bytesText(sum(bytesOf))];
     }).sort(([a], [b]) => a! < b! ? -1 : 1);
     const head = ["topic", "partitions", "offsets", "size"];
-    parts.output.out([
+    deps.output.out([
       restorePointLine(plan),
       ...alignedTable(head, rows, { right: head.slice(1) }).map((line) => `${line}\n`),
       `${counted(coordinator.groupCount, "group")}, ${counted(state.queues.byId.size, "queue")}, `,
@@ -51,8 +51,8 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       ...warningsOf(plan),
     ].join(""));
     const losses = lossesOf(plan, await findMissing(plan), { isPartial: true });
-    parts.output.out(losses.join(""));
-    if (losses.length > 0) parts.output.out(await suggestionOf(plan, flags.topic));
+    deps.output.out(losses.join(""));
+    if (losses.length > 0) deps.output.out(await suggestionOf(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -60,10 +60,10 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
 /** Reads all records of a restore point and verifies their checksums. Returns the exit code. */
 export function verifyBackup(
   flags: BackupFlags & { json?: boolean },
-  parts: RestoreParts,
+  deps: RestoreDeps,
 ): Promise<number> {
-  const { output } = parts;
-  return withPlan(flags, parts, async (plan) => {
+  const { output } = deps;
+  return withPlan(flags, deps, async (plan) => {
     const { backup: { clusterId }, bytes, lostOffsetsSegments, restorePoint, records } = plan;
     const holes: Hole[] = [];
     let done = 0;
@@ -96,10 +96,10 @@ export function verifyBackup(
 export function dumpBackup(
   name: string,
   flags: BackupFlags & FormatFlags,
-  parts: RestoreParts,
+  deps: RestoreDeps,
 ): Promise<number> {
-  const { index, topic } = parsePartitionName(name), { output } = parts;
-  return withPlan({ ...flags, topic }, parts, async (plan) => {
+  const { index, topic } = parsePartitionName(name), { output } = deps;
+  return withPlan({ ...flags, topic }, deps, async (plan) => {
     const buffered = new BufferedOutput(output), print = messagePrinter(buffered, flags);
     const partitions = plan.partitions.filter(({ info }) => name === topic || info.index === index);
     let count = 0, unreadable = 0;

@@ -13,7 +13,7 @@ const DAY_MS = 86_400_000;
 const SOON_MS = 30 * DAY_MS;
 
 /** Dependencies of {@link watchCertificate}. */
-export interface CertificateWatchParts {
+export interface CertificateWatchDeps {
   clock: Clock;
   logger: Logger;
   /** Returns the expiry time of the current certificate, in milliseconds since the Unix epoch. */
@@ -21,7 +21,7 @@ export interface CertificateWatchParts {
 }
 
 /** Logs a warning if the certificate has expired or expires soon. */
-export function warnIfExpiring({ clock, endMs, logger }: CertificateWatchParts): void {
+export function warnIfExpiring({ clock, endMs, logger }: CertificateWatchDeps): void {
   if (endMs() - clock.wallMs() >= SOON_MS) return;
   const state = endMs() <= clock.wallMs() ? "has expired" : "expires soon";
   logger.log("warn", `TLS certificate ${state}: renew it and send SIGHUP`, {
@@ -32,12 +32,12 @@ export function warnIfExpiring({ clock, endMs, logger }: CertificateWatchParts):
 /**
  * Checks the expiry once a day, because a node can outlive its certificate. It loads a new certificate only on SIGHUP.
  */
-export function watchCertificate(parts: CertificateWatchParts): Timer {
+export function watchCertificate(deps: CertificateWatchDeps): Timer {
   const check = () => {
-    warnIfExpiring(parts);
-    timer = parts.clock.after(DAY_MS, check);
+    warnIfExpiring(deps);
+    timer = deps.clock.after(DAY_MS, check);
   };
-  let timer = parts.clock.after(DAY_MS, check);
+  let timer = deps.clock.after(DAY_MS, check);
   return { cancel: () => timer.cancel() };
 }
 

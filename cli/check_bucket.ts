@@ -11,14 +11,14 @@ import { RealClock } from "../world/real/mod.ts";
 import { checkBucket } from "./bucket_checks.ts";
 import { openBucket } from "./bucket_thread.ts";
 import { EXIT } from "./common/mod.ts";
-import type { RestoreParts } from "./restore_command.ts";
+import type { RestoreDeps } from "./restore_command.ts";
 import { counted } from "../world/units.ts";
 import { interruptibleBySignals } from "./shell/signals.ts";
 
 /** Runs the checks and prints each finding immediately. Returns the exit code: 1 if a check failed. */
 export async function runCheckBucket(
   { json, url }: { url: string; json: boolean },
-  { output, worker }: RestoreParts,
+  { output, worker }: RestoreDeps,
 ): Promise<number> {
   const store = openBucket(url, worker);
   const prefix = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;

@@ -170,7 +170,11 @@ export class MemoryPressure {
 /** Monitors memory use until the process exits. The timer doesn't keep the process alive. */
 export function watchMemory(
   budgetBytes: number,
-  { collector, logger, turns }: { collector: GarbageCollector; logger: Logger; turns: Scheduler },
+  { collector, logger, scheduler }: {
+    collector: GarbageCollector;
+    logger: Logger;
+    scheduler: Scheduler;
+  },
 ): void {
   const pressure = new MemoryPressure(budgetBytes);
   let isUnmapping = false;
@@ -188,7 +192,7 @@ export function watchMemory(
     const fileBytes = rss >= PRESSURE_FROM * budgetBytes ? readFileBytes() : 0;
     const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: collector.isCollecting };
     const { collection, throttle } = pressure.actionFor(sample);
-    turns.throttle(throttle);
+    scheduler.throttle(throttle);
     if (collection !== null) {
       if (!isUnmapping) unmapLargeBuffers();
       isUnmapping = true;

@@ -73,7 +73,7 @@ async function buildConsole(): Promise<ConsoleFiles> {
 }
 
 /** Dependencies of the commands. */
-export interface ProgramParts extends ProgramOptions {
+export interface ProgramDeps extends ProgramOptions {
   output: Output;
   /** Called with the exit code of a command that can exit with a non-zero code. */
   onExitCode: (code: number) => void;
@@ -83,7 +83,7 @@ export interface ProgramParts extends ProgramOptions {
 interface LargeCommand {
   name: string;
   summary: string;
-  load: (parts: ProgramParts) => Promise<Command>;
+  load: (deps: ProgramDeps) => Promise<Command>;
 }
 
 const LARGE_COMMANDS: readonly LargeCommand[] = [
@@ -111,7 +111,7 @@ const LARGE_COMMANDS: readonly LargeCommand[] = [
 ];
 
 async function loadServeCommand(
-  { build = null, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramParts,
+  { build = null, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramDeps,
 ): Promise<Command> {
   const { makeServeCommand, planServe } = await import("./serve_options.ts");
   return makeServeCommand().action(async (flags: ServeFlags) => {
@@ -127,24 +127,24 @@ async function loadServeCommand(
 
 /** Builds the command tree. Large commands that aren't needed get only a name and a summary. */
 export async function makeProgram(
-  parts: ProgramParts,
+  deps: ProgramDeps,
   isNeeded: (name: string) => boolean = () => true,
 ): Promise<Command> {
-  const { build = null, output } = parts;
+  const { build = null, output } = deps;
   const program = new Command("walrus")
     .description("A distributed log: append messages to topics and read them back in order.")
     .option("-V, --version", "print the version")
     .addHelpText("after", HELP_EXAMPLES);
   for (const { load, name, summary } of LARGE_COMMANDS) {
-    const command = isNeeded(name) ? await load(parts) : new Command(name);
+    const command = isNeeded(name) ? await load(deps) : new Command(name);
     program.addCommand(command.description(summary));
   }
   program.addCommand(
-    makeRestoreCommand(parts).description("Restore a cluster or a topic from a backup."),
+    makeRestoreCommand(deps).description("Restore a cluster or a topic from a backup."),
   );
-  program.addCommand(makeVerifyCommand(parts));
-  program.addCommand(makeCheckBucketCommand(parts));
-  program.addCommand(makeDumpCommand(parts));
+  program.addCommand(makeVerifyCommand(deps));
+  program.addCommand(makeCheckBucketCommand(deps));
+  program.addCommand(makeDumpCommand(deps));
   program.addCommand(makeJoinTokenCommand(output));
   program.command("version")
     .description("Print the version, the disk backend and build information.")
@@ -167,8 +167,8 @@ function taskCommand(): string {
   return isNpx ? `npx -y deno@${Deno.version.deno} task` : "deno task";
 }
 
-function makeVerifyCommand(parts: ProgramParts): Command {
-  const { onExitCode, output } = parts;
+function makeVerifyCommand(deps: ProgramDeps): Command {
+  const { onExitCode, output } = deps;
   const command = new Command("verify")
     .description("Check the data of a stopped node or a backup for corruption.")
     .option("--data-dir <path>", "the node's data directory", "./data")
@@ -178,14 +178,14 @@ function makeVerifyCommand(parts: ProgramParts): Command {
     .action(async (flags: Partial<BackupFlags> & { dataDir: string; json?: boolean }) => {
       if (selectsBackup(flags, command)) {
         const { verifyBackup } = await import("./backup_inspection.ts");
-        return onExitCode(await verifyBackup(flags, parts));
+        return onExitCode(await verifyBackup(flags, deps));
       }
       const { runVerify } = await import("./verify.ts");
       onExitCode(await runVerify({ dataDir: flags.dataDir, json: flags.json ?? false }, output));
     });
 }
 
-function makeCheckBucketCommand(parts: ProgramParts): Command {
+function makeCheckBucketCommand(deps: ProgramDeps): Command {
   return new Command("check-bucket")
     .description("Test that a bucket supports all requests that a node sends.")
     .argument("<url>", "s3://bucket/prefix or file:///path, as in --bucket", bucketUrl)
@@ -193,12 +193,12 @@ function makeCheckBucketCommand(parts: ProgramParts): Command {
     .addHelpText("after", CHECK_BUCKET_HELP)
     .action(async (url: string, { json = false }: { json?: boolean }) => {
       const { runCheckBucket } = await import("./check_bucket.ts");
-      parts.onExitCode(await runCheckBucket({ url, json }, parts));
+      deps.onExitCode(await runCheckBucket({ url, json }, deps));
     });
 }
 
-function makeDumpCommand(parts: ProgramParts): Command {
-  const { onExitCode, output } = parts;
+function makeDumpCommand(deps: ProgramDeps): Command {
+  const { onExitCode, output } = deps;
   const command = new Command("dump")
     .description("Print a topic's messages from a stopped node's disk or a backup.")
     .argument("<topic>", "a topic, or one partition: logs/3")
@@ -209,7 +209,7 @@ function makeDumpCommand(parts: ProgramParts): Command {
   return command.action(async (topic: string, flags: DumpFlags & Partial<BackupFlags>) => {
     if (selectsBackup(flags, command)) {
       const { dumpBackup } = await import("./backup_inspection.ts");
-      return onExitCode(await dumpBackup(topic, flags, parts));
+      return onExitCode(await dumpBackup(topic, flags, deps));
     }
     const { runDump } = await import("./dump.ts");
     onExitCode(await runDump(topic, flags, output));

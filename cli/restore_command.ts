@@ -41,7 +41,7 @@ export interface RestoreFlags extends BackupFlags, AccessFlags {
 }
 
 /** Dependencies of the backup commands. */
-export interface RestoreParts {
+export interface RestoreDeps {
   output: Output;
   worker?: WorkerSource | undefined;
 }
@@ -71,7 +71,7 @@ export function selectsBackup<Flags extends Partial<BackupFlags>>(
 
 /** Creates the `restore` command. */
 export function makeRestoreCommand(
-  parts: RestoreParts & { onExitCode: (code: number) => void },
+  deps: RestoreDeps & { onExitCode: (code: number) => void },
 ): Command {
   const command = addBackupOptions(new Command("restore"), "backup location (the nodes' --bucket)")
     .option("--dry-run", "only show what would be restored")
@@ -109,7 +109,7 @@ export function makeRestoreCommand(
       : flags.as === undefined
       ? (await import("./restore_into_directory.ts")).restoreIntoDirectory
       : (await import("./restore_into_cluster.ts")).restoreIntoCluster;
-    parts.onExitCode(await run(flags, parts));
+    deps.onExitCode(await run(flags, deps));
   });
 }
 

@@ -11,7 +11,7 @@ import type { Import, LocalNode } from "../server/protocols/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
-import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
+import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
@@ -25,14 +25,14 @@ const REQUEST_BYTES = 1024 * 1024;
 /** Runs the import and returns the exit code. @throws {FailureError | RestoreError | ClientError} */
 export async function restoreIntoCluster(
   flags: RestoreFlags,
-  parts: RestoreParts,
+  deps: RestoreDeps,
 ): Promise<number> {
-  const { output } = parts, name = flags.as!;
+  const { output } = deps, name = flags.as!;
   const access = accessOf(flags, passwordPrompt(output));
   const addresses = flags.dataDir ? [OWNER_SOCKET_ADDRESS] : flags.addr;
   await using client = await WalrusClient.connect(addresses, { timeoutMs: TIMEOUT_MS, ...access });
   const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
-  return await withPlan({ ...flags, runningId }, parts, async (plan) => {
+  return await withPlan({ ...flags, runningId }, deps, async (plan) => {
     output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
     const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
     const topic = { name, partitions: partitions.length, settings };

@@ -16,7 +16,7 @@ import { openDisk, type RealDisk } from "../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
 import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
-import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
+import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 import { bytesText, durationText } from "../world/units.ts";
@@ -27,12 +27,12 @@ const DOWNLOADED_BYTES_MAX = 16e9;
 /** Runs the restore and returns the exit code. @throws {FailureError | RestoreError | DiskError} */
 export async function restoreIntoDirectory(
   flags: RestoreFlags,
-  parts: RestoreParts,
+  deps: RestoreDeps,
 ): Promise<number> {
-  const { dataDir = "./data", from, nodeId } = flags, { output } = parts;
+  const { dataDir = "./data", from, nodeId } = flags, { output } = deps;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);
-  return await withPlan(flags, parts, async (fullPlan) => {
+  return await withPlan(flags, deps, async (fullPlan) => {
     const disk = await openDisk({ directory: dataDir });
     try {
       await mustBeFree(disk);

@@ -188,7 +188,7 @@ async function serveFrom(
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
     monitorOldGeneration(collector);
-    watchMemory(memoryBytes, { collector, logger, turns: clock.turns });
+    watchMemory(memoryBytes, { collector, logger, scheduler: clock.scheduler });
     const config = {
       ...plan.config,
       memoryBytes,

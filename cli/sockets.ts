@@ -29,14 +29,14 @@ export interface Sockets {
 
 /** A clock whose `soon` runs a task after the reactor's pending I/O, even if the process is busy. */
 class ReactorClock extends RealClock {
-  override readonly turns: Scheduler;
+  override readonly scheduler: Scheduler;
   readonly #reactor: Reactor;
   readonly #limits = new LazyTimers(new RealClock());
 
   constructor(reactor: Reactor) {
     super();
     this.#reactor = reactor;
-    this.turns = reactor.scheduler;
+    this.scheduler = reactor.scheduler;
   }
 
   override after(delayMs: number, task: () => void): Timer {

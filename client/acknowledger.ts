@@ -22,7 +22,7 @@ const REQUESTS_IN_FLIGHT_MAX = 16;
 const RETRY_TIMEOUTS = 3;
 
 /** Dependencies of an {@link Acknowledger}. */
-export interface AcknowledgerParts {
+export interface AcknowledgerDeps {
   readonly requests: QueueRequests;
   readonly clock: Clock;
   /** The client's request timeout. */
@@ -42,7 +42,7 @@ interface Entry {
 
 /** Owns the unconfirmed results of one worker. */
 export class Acknowledger {
-  readonly #parts: AcknowledgerParts;
+  readonly #deps: AcknowledgerDeps;
   /** Unsent results, grouped by action and fields, oldest first. */
   readonly #unsent: Map<string, { result: JobResult; entries: Entry[] }> = new Map();
   #unsettled = 0;
@@ -50,8 +50,8 @@ export class Acknowledger {
   #isFlushQueued = false;
   #linger: Timer | null = null;
 
-  constructor(parts: AcknowledgerParts) {
-    this.#parts = parts;
+  constructor(deps: AcknowledgerDeps) {
+    this.#deps = deps;
   }
 
   /** Number of results that have not reached a final state. */
@@ -67,12 +67,12 @@ export class Acknowledger {
     this.#unsent.set(key, batch);
     this.#unsettled++;
     this.#scheduleFlush();
-    const endedMs = this.#parts.clock.nowMs();
+    const endedMs = this.#deps.clock.nowMs();
     return new Promise((resolve) => batch.entries.push({ taken, endedMs, resolve }));
   }
 
   #scheduleFlush(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (this.#inFlight > 0) this.#linger ??= clock.after(LINGER_MS, () => this.#flush());
     else if (!this.#isFlushQueued) {
       this.#isFlushQueued = true;
@@ -96,7 +96,7 @@ export class Acknowledger {
   async #send(result: JobResult, entries: readonly Entry[]): Promise<void> {
     this.#inFlight++;
     while ((entries = await this.#sendOnce(result, entries)).length > 0) {
-      await sleep(this.#parts.clock, RETRY_MS);
+      await sleep(this.#deps.clock, RETRY_MS);
     }
     this.#inFlight--;
     if (this.#unsent.size > 0) this.#flush();
@@ -104,7 +104,7 @@ export class Acknowledger {
 
   /** Sends one request, and returns the entries to retry. */
   async #sendOnce(result: JobResult, entries: readonly Entry[]): Promise<readonly Entry[]> {
-    const { onRejected, requests } = this.#parts;
+    const { onRejected, requests } = this.#deps;
     let open = entries, cause: unknown;
     try {
       const results = await requests.update(entries.map(({ taken }) => taken), result);
@@ -122,7 +122,7 @@ export class Acknowledger {
         return [];
       }
     }
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     const isOverdue = (entry: Entry) => nowMs >= this.#deadlineMsOf(entry);
     const retried = open.filter((entry) => !isOverdue(entry));
     this.#fail(open.filter(isOverdue), { result, outcome: "unconfirmed", cause });
@@ -131,14 +131,14 @@ export class Acknowledger {
 
   /** Returns the retry deadline. A stopping worker doesn't wait for lease expiry, which may be hours away. */
   #deadlineMsOf({ endedMs, taken }: Entry): number {
-    const { isStopping, timeoutMs } = this.#parts;
+    const { isStopping, timeoutMs } = this.#deps;
     return Math.max(endedMs + RETRY_TIMEOUTS * timeoutMs, isStopping() ? 0 : taken.leaseEndMs);
   }
 
   #confirm(entries: readonly Entry[], { kind }: JobResult): void {
     for (const { resolve } of entries) resolve(true);
     this.#unsettled -= entries.length;
-    this.#parts.onSettled(kind, entries.length, null);
+    this.#deps.onSettled(kind, entries.length, null);
   }
 
   #fail(
@@ -161,6 +161,6 @@ export class Acknowledger {
       resolve(false);
     }
     this.#unsettled -= entries.length;
-    this.#parts.onSettled(outcome, entries.length, error);
+    this.#deps.onSettled(outcome, entries.length, error);
   }
 }

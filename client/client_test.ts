@@ -335,7 +335,7 @@ Deno.test("WalrusClient accepts timeouts that exceed the runtime's maximum timer
     nowMs: () => bench.clock.nowMs(),
     wallMs: () => bench.clock.wallMs(),
     soon: (task: () => void) => bench.clock.soon(task),
-    turns: bench.clock.turns,
+    scheduler: bench.clock.scheduler,
     after: (delayMs: number, task: () => void) => {
       delays.push(delayMs);
       return bench.clock.after(delayMs, task);

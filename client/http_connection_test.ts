@@ -16,7 +16,7 @@ async function connected(timerDelayMs = 0) {
   const lateClock: Clock = {
     nowMs: () => clock.nowMs(),
     wallMs: () => clock.wallMs(),
-    turns: clock.turns,
+    scheduler: clock.scheduler,
     soon: (task) => clock.soon(task),
     after: (delayMs, task) => clock.after(delayMs + timerDelayMs, task),
   };

@@ -17,7 +17,7 @@ const TIMEOUT_FRACTION = 1 / 4;
 const TIMEOUT_MS_MIN = 500;
 
 /** Dependencies of a {@link LeaseRenewer}. */
-export interface LeaseRenewerParts {
+export interface LeaseRenewerDeps {
   readonly requests: QueueRequests;
   readonly clock: Clock;
   /** The client's request timeout. */
@@ -26,13 +26,13 @@ export interface LeaseRenewerParts {
 
 /** Owns the renewal timer for the running jobs of one `QueueWorker`. */
 export class LeaseRenewer {
-  readonly #parts: LeaseRenewerParts;
+  readonly #deps: LeaseRenewerDeps;
   readonly #jobs: Set<TakenJob> = new Set();
   #timer: { timer: Timer; atMs: number } | null = null;
   #isExtending = false;
 
-  constructor(parts: LeaseRenewerParts) {
-    this.#parts = parts;
+  constructor(deps: LeaseRenewerDeps) {
+    this.#deps = deps;
   }
 
   /** Renews the job's lease until {@link delete} is called. */
@@ -52,14 +52,14 @@ export class LeaseRenewer {
 
   #arm(atMs: number): void {
     if (this.#isExtending || (this.#timer !== null && this.#timer.atMs <= atMs)) return;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#timer?.timer.cancel();
     const timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => this.#extendDue());
     this.#timer = { timer, atMs };
   }
 
   async #extendDue(): Promise<void> {
-    const { clock } = this.#parts, nowMs = clock.nowMs();
+    const { clock } = this.#deps, nowMs = clock.nowMs();
     const due = [...this.#jobs].filter((taken) => dueMsOf(taken, EXTEND_AFTER / 2) <= nowMs);
     const requests: Promise<void>[] = [];
     while (due.length > 0) requests.push(this.#extend(due.splice(0, REQUEST_JOBS_MAX)));
@@ -74,10 +74,10 @@ export class LeaseRenewer {
   }
 
   async #extend(jobs: readonly TakenJob[]): Promise<void> {
-    const { clock, requests } = this.#parts, sentMs = clock.nowMs();
+    const { clock, requests } = this.#deps, sentMs = clock.nowMs();
     const leaseMs = Math.max(...jobs.map(({ delivery }) => delivery.leaseMs));
     const timeoutMs = Math.min(
-      this.#parts.timeoutMs,
+      this.#deps.timeoutMs,
       Math.max(TIMEOUT_FRACTION * leaseMs, TIMEOUT_MS_MIN),
     );
     // Notify handlers of lease expiry even while this request is still trying other nodes.

@@ -34,7 +34,7 @@ const EPOCH_MAX = 32_766;
 const CODES_TO_SPLIT: readonly (string | null)[] = ["invalidRequest", "refused", "tooLarge"];
 
 /** Dependencies of a {@link Producer}. See `ClientOptions`. */
-export interface ProducerParts {
+export interface ProducerDeps {
   readonly transport: Pick<HttpTransport, "send">;
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -58,20 +58,20 @@ interface Call {
 
 /** Owns a client's producer ids and sequence numbers. `WalrusClient.produce` calls it. */
 export class Producer {
-  readonly #parts: ProducerParts;
+  readonly #deps: ProducerDeps;
   readonly #topics: Map<string, TopicMetadata> = new Map();
   readonly #partitions: Map<string, PartitionProducer> = new Map();
   #calls = 0;
   #keylessBytes = 0;
   #onIdle = (): void => {};
 
-  constructor(parts: ProducerParts) {
-    this.#parts = parts;
+  constructor(deps: ProducerDeps) {
+    this.#deps = deps;
   }
 
   /** See `WalrusClient.produce`. */
   async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePosition> {
-    const { clock, maxFrameBytes, maxWaiting } = this.#parts;
+    const { clock, maxFrameBytes, maxWaiting } = this.#deps;
     const { partition: named, topic } = parseTopicPartition(name),
       nowMs = Math.round(clock.wallMs());
     const records = messages.map((message) => recordOf(message, nowMs));
@@ -92,7 +92,7 @@ export class Producer {
         this.#choosePartition({ records, lengthBytes }, { partitionCount, producerId });
       const path = `/v1/topics/${topic}/batches?partition=${partition}` as const;
       if (!this.#partitions.has(path)) {
-        this.#partitions.set(path, new PartitionProducer(this.#parts, { path, producerId }));
+        this.#partitions.set(path, new PartitionProducer(this.#deps, { path, producerId }));
       }
       const offset = await new Promise<number>((resolve, reject) =>
         this.#partitions.get(path)!.add({ records, lengthBytes, resolve, reject })
@@ -125,13 +125,13 @@ export class Producer {
   }
 
   #metadataOf(topic: string): TopicMetadata["response"] {
-    const { clock, transport } = this.#parts, cached = this.#topics.get(topic);
+    const { clock, transport } = this.#deps, cached = this.#topics.get(topic);
     if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
     const metadata: TopicMetadata = {
       expiresMs: Infinity,
       response: retry(
         () => transport.send(`POST /v1/topics/${topic}/producers`, { isIdempotent: true }),
-        this.#parts,
+        this.#deps,
       ),
     };
     const onSettled = () => metadata.expiresMs = clock.nowMs() + METADATA_AGE_MS_MAX;
@@ -163,14 +163,14 @@ export class Producer {
 
 /** Sends the calls for one partition in order, with one batch in flight at a time. */
 class PartitionProducer {
-  readonly #parts: ProducerParts;
+  readonly #deps: ProducerDeps;
   readonly #path: `/${string}`;
   readonly #waiting: Call[] = [];
   readonly #next: { producerId: bigint; epoch: number; sequence: number };
   #isSending = false;
 
-  constructor(parts: ProducerParts, options: { path: `/${string}`; producerId: string }) {
-    this.#parts = parts;
+  constructor(deps: ProducerDeps, options: { path: `/${string}`; producerId: string }) {
+    this.#deps = deps;
     this.#path = options.path;
     this.#next = { producerId: BigInt(options.producerId), epoch: 0, sequence: 0 };
   }
@@ -204,9 +204,9 @@ class PartitionProducer {
     const records = calls.flatMap(({ records }) => records), next = this.#next;
     const body = encodeBatch(records, next);
     const send = () =>
-      this.#parts.transport.send<MessagePosition>(`POST ${this.#path}`, { body, isBulk: true });
+      this.#deps.transport.send<MessagePosition>(`POST ${this.#path}`, { body, isBulk: true });
     try {
-      let { offset } = await retry(send, this.#parts);
+      let { offset } = await retry(send, this.#deps);
       next.sequence = (next.sequence + records.length) % SEQUENCE_MODULUS;
       for (const call of calls) {
         call.resolve(offset);

@@ -30,7 +30,7 @@ const LOOP_EXIT_REASON =
   "the worker's loop ended with an exception or break before the job was accepted";
 
 /** Dependencies of a {@link Queue}. */
-export interface QueueParts {
+export interface QueueDeps {
   readonly transport: HttpTransport;
   /** Sends an administrative request. Unlike the transport, it rejects after the client is closed. */
   readonly http: <T>(request: HttpRequest, body?: unknown) => Promise<T>;
@@ -51,12 +51,12 @@ export interface QueueParts {
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
   readonly #options: QueueOptions;
-  readonly #parts: QueueParts;
+  readonly #parts: QueueDeps;
   readonly #requests: QueueRequests;
   readonly #total = emptyReport();
 
   /** Use `client.queue()`. */
-  constructor(options: QueueOptions & { topic: string; name: string }, parts: QueueParts) {
+  constructor(options: QueueOptions & { topic: string; name: string }, parts: QueueDeps) {
     validateRange("prefetchMax", options.prefetchMax ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
     validateRange("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
     this.#topic = options.topic;

@@ -51,7 +51,7 @@ const ISOLATION_MS_MAX = 10_000;
 const ISOLATION_AFTER_EXPIRY_MS_MAX = 900_000;
 
 /** Dependencies of a {@link QueueWorker}. */
-export interface QueueWorkerParts {
+export interface QueueWorkerDeps {
   readonly topic: string;
   readonly requests: QueueRequests;
   readonly clock: Clock;
@@ -72,7 +72,7 @@ export interface RunningJob {
 export class QueueWorker {
   /** Resolves after a stop, when no request is in flight, no handler is running, and all results are final. */
   readonly drained: Promise<void>;
-  readonly #parts: QueueWorkerParts;
+  readonly #deps: QueueWorkerDeps;
   readonly #options: QueueOptions;
   readonly #report = emptyReport();
   readonly #prefetch: Prefetch;
@@ -94,18 +94,18 @@ export class QueueWorker {
   #failure: { error: unknown } | null = null;
   #onDrained: () => void = () => {};
 
-  constructor(parts: QueueWorkerParts, options: QueueOptions) {
-    this.#parts = parts;
+  constructor(deps: QueueWorkerDeps, options: QueueOptions) {
+    this.#deps = deps;
     this.#options = options;
     const countMax = options.prefetchMax ?? PREFETCH_MAX_DEFAULT;
-    this.#prefetch = new Prefetch({ concurrency: parts.concurrency, countMax });
-    this.#leases = new LeaseRenewer(parts);
+    this.#prefetch = new Prefetch({ concurrency: deps.concurrency, countMax });
+    this.#leases = new LeaseRenewer(deps);
     this.#acknowledger = new Acknowledger({
-      ...parts,
+      ...deps,
       isStopping: () => this.#isStopping,
       onSettled: (kind, count, error) => {
         this.#report[kind] += count;
-        parts.total[kind] += count;
+        deps.total[kind] += count;
         if (error !== null) this.#notify(error);
         this.#advance();
       },
@@ -139,7 +139,7 @@ export class QueueWorker {
     failure: { reason: string; cause?: unknown } | null,
   ): Promise<unknown> | undefined {
     const { startedMs, taken } = running, { job } = taken;
-    this.#prefetch.onHandled(this.#parts.clock.nowMs() - startedMs);
+    this.#prefetch.onHandled(this.#deps.clock.nowMs() - startedMs);
     const isReported = failure !== null && (!taken.hasResult || "cause" in failure);
     const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
     if (isReported) {
@@ -175,7 +175,7 @@ export class QueueWorker {
     const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
     this.stop();
     return new Promise((resolve) => {
-      const timer = this.#parts.clock.after(drainMs, () => {
+      const timer = this.#deps.clock.after(drainMs, () => {
         const jobs = [...this.#running].map(({ taken }) => taken.job);
         const what = jobs.length > 0 ? describeJobs(jobs) : "a response";
         const message = `close() timed out after ${drainMs} ms waiting for ${what}. ` +
@@ -190,7 +190,7 @@ export class QueueWorker {
   /** Advances the state machine. Called after every state change. */
   #advance(): void {
     if (this.#isStopping) return this.#drain();
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     // Check the deadline here too, because CPU-bound handlers can keep the timer from firing.
     if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#releaseStale();
     while (this.#idle.length > 0 && this.#prefetched.length > 0) {
@@ -228,7 +228,7 @@ export class QueueWorker {
       // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
       const count = Math.min(this.#idle.length + ahead, REQUEST_JOBS_MAX);
-      if (!this.#isStopping) this.#receive(await this.#parts.requests.take(count));
+      if (!this.#isStopping) this.#receive(await this.#deps.requests.take(count));
     } catch (error) {
       this.#handleTakeError(error);
     }
@@ -244,7 +244,7 @@ export class QueueWorker {
   }
 
   #receive({ afterExpiry, attemptsMax, jobs, leaseMs }: TakeResponse): void {
-    const { clock, topic } = this.#parts;
+    const { clock, topic } = this.#deps;
     const delivery: Delivery = {
       topic,
       leaseMs,
@@ -283,7 +283,7 @@ export class QueueWorker {
       for (const taken of retries) taken.postpone(ISOLATION_MS_MAX);
     } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
       const isolationMs = isolationMsOf(retries[0]!),
-        sinceMs = this.#parts.clock.nowMs() - isolationMs;
+        sinceMs = this.#deps.clock.nowMs() - isolationMs;
       const suspects = running.filter(({ startedMs }) => startedMs > sinceMs);
       if (suspects.length === 0) return;
       this.#giveBack(retries);
@@ -309,7 +309,7 @@ export class QueueWorker {
   #backOff(delayMs: number, jobs: readonly RunningJob[]): void {
     this.#pause?.timer.cancel();
     this.#pause = {
-      timer: this.#parts.clock.after(delayMs, () => this.#resume()),
+      timer: this.#deps.clock.after(delayMs, () => this.#resume()),
       jobs: new Set(jobs),
     };
   }

@@ -69,7 +69,7 @@ Deno.test("WalrusClient.get() loses no message if the process is paused past the
       nowMs: () => clock.nowMs(),
       wallMs: () => clock.wallMs(),
       soon: (task) => clock.soon(task),
-      turns: clock.turns,
+      scheduler: clock.scheduler,
       after: (delayMs, task) => clock.after(delayMs, () => isStill ? late.push(task) : task()),
     },
     network: {

@@ -49,7 +49,7 @@ export interface TailOptions {
 }
 
 /** Dependencies of a tail. */
-export interface TailParts {
+export interface TailDeps {
   readonly consumer: Pick<Consumer, keyof Consumer>;
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -71,7 +71,7 @@ type Delivery = Fetched & { position: Position; trimmed?: OffsetRange };
 
 /** See `WalrusClient.tail`. */
 export function tail(
-  parts: TailParts,
+  parts: TailDeps,
   name: string,
   options: TailOptions,
 ): AsyncGenerator<Message, void, undefined> {
@@ -80,7 +80,7 @@ export function tail(
 
 /** Owns the positions and fetches of one `tail()` loop. */
 class Tail {
-  readonly #parts: TailParts;
+  readonly #parts: TailDeps;
   readonly #options: TailOptions & { name: string; ending: AbortController };
   readonly #topic: string;
   /** Aborts when the loop ends for any reason. */
@@ -95,7 +95,7 @@ class Tail {
   #topicId = "";
   #wake = (): void => {};
 
-  constructor(parts: TailParts, options: TailOptions & { name: string; ending: AbortController }) {
+  constructor(parts: TailDeps, options: TailOptions & { name: string; ending: AbortController }) {
     this.#parts = parts;
     this.#options = options;
     this.#topic = parseTopicPartition(options.name).topic;

@@ -7,9 +7,9 @@ import {
 } from "./errors.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
 import type { Message } from "./message_types.ts";
-import { runTransaction, type TransactionParts } from "./transaction.ts";
+import { runTransaction, type TransactionDeps } from "./transaction.ts";
 
-type Fetch = TransactionParts["consumer"]["fetch"];
+type Fetch = TransactionDeps["consumer"]["fetch"];
 
 /** A fetch result with one message. */
 function fetched(offset: number, more: Partial<Message> = {}): ReturnType<Fetch> {
@@ -35,7 +35,7 @@ function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offs
     ...range,
   }));
   let ids = 0;
-  const parts: TransactionParts = {
+  const parts: TransactionDeps = {
     newId: () => `key ${++ids}`,
     consumer: { fetch, offsets: () => Promise.resolve(offsets) },
     clock,

@@ -316,10 +316,10 @@ export class RaftNode {
 
   /** Runs the first step immediately, and the others in the scheduler's background lane. */
   #runSteps<T>(steps: Iterator<void, T>, onDone: (result: T) => void): void {
-    const { turns } = this.#options.clock;
+    const { scheduler } = this.#options.clock;
     const { done, value } = steps.next();
     if (done) return onDone(value);
-    turns.next("background").then(() => {
+    scheduler.next("background").then(() => {
       if (this.#stopped) steps.return?.();
       this.#guard(() => this.#runSteps(steps, onDone));
     });

@@ -287,8 +287,8 @@ Deno.test("RaftNode encodes and decodes a snapshot incrementally, and applies co
   const { machine: own, node } = group.members.get(1)!, late = group.members.get(3)!;
   let isHeld = true, decodingSteps = 0;
   // The simulated clock does not advance between steps, so make each step take a millisecond.
-  const { turns } = group.clock;
-  turns.next = () => sleep(group.clock, 1);
+  const { scheduler } = group.clock;
+  scheduler.next = () => sleep(group.clock, 1);
   const encode = own.snapshot.bind(own);
   (own as StateMachine).snapshot = function* () {
     const data = encode();

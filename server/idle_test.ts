@@ -10,7 +10,7 @@ const MINUTE_MS = 60_000;
 
 /** Counts the timers that fire. */
 class CountingClock implements Clock {
-  readonly turns: Scheduler = new Scheduler(this);
+  readonly scheduler: Scheduler = new Scheduler(this);
   wakes = 0;
   readonly #clock: SimClock;
 

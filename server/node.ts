@@ -130,7 +130,7 @@ class RunningNode implements Node {
   readonly #rejections = new RejectionTracker();
   readonly #dispatcher: RpcDispatcher;
   readonly #bootstrapGuard: BootstrapGuard;
-  /** See `ReplicasParts.urgent`. */
+  /** See `ReplicasDeps.urgent`. */
   readonly #urgent = new Set<string>();
   readonly #shareSessions: NodeShareSessions = new Map();
   #resolveStopped!: (reason: Error | null) => void;
@@ -554,14 +554,14 @@ class RunningNode implements Node {
   async #makeOrJoinCluster(): Promise<void> {
     const identity = this.#identity;
     const { signal } = this.#startAbort;
-    const parts = { ...this.#world, logger: this.#logger, peers: this.#peers!, signal };
+    const deps = { ...this.#world, logger: this.#logger, peers: this.#peers!, signal };
     const { join } = this.#config;
     if (identity.clusterId !== null) return logExistingMembership(this.#logger, identity, join);
     const addresses = membersOf(this.#config);
-    if (join !== null || await isClusterAt(parts, addresses)) {
+    if (join !== null || await isClusterAt(deps, addresses)) {
       this.#isAnnounced = true;
-      await joinCluster(identity, parts, { addresses, self: this.#self });
-    } else await this.#bootstrapGuard.makeCluster(identity, this.#config, parts);
+      await joinCluster(identity, deps, { addresses, self: this.#self });
+    } else await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
     await this.#identityFile.save();
   }
 

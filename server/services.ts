@@ -79,7 +79,7 @@ import { grantedAclsOf } from "./auth/mod.ts";
 import { type MetricRegistry, raftMetrics, storageMetrics } from "./metrics/mod.ts";
 
 /** The components that the node creates before its services. */
-export interface ServicesParts extends NodeComponents {
+export interface ServicesDeps extends NodeComponents {
   world: NodeWorld;
   identity: Identity;
   secret: NodeSecret;
@@ -103,7 +103,7 @@ export class Services {
   readonly detector: FailureDetector;
   readonly raftLeadership: RaftLeadership;
   readonly availability: AvailabilityAnnouncer;
-  readonly #parts: ServicesParts;
+  readonly #deps: ServicesDeps;
   readonly #metadata: Metadata;
   readonly #secretRotation: SecretRotation;
   readonly #fences: Fences;
@@ -119,31 +119,31 @@ export class Services {
   #raftRole: RaftNode["status"]["role"] = "follower";
 
   /** Reads the node's fences, then creates and wires all components. */
-  static async make(parts: ServicesParts): Promise<Services> {
-    const fences = await Fences.open(parts.store);
+  static async make(deps: ServicesDeps): Promise<Services> {
+    const fences = await Fences.open(deps.store);
     const { fenced, uncertain } = fences;
     const isCertain = fences.isCertain && !fences.hasUnclearedPowerLoss;
-    parts.events?.emit({ kind: "remember", fenced, uncertain, isCertain });
-    const bucketCode = parts.world.objectStore && await loadBucketCode(parts.world);
-    return new Services(parts, fences, bucketCode);
+    deps.events?.emit({ kind: "remember", fenced, uncertain, isCertain });
+    const bucketCode = deps.world.objectStore && await loadBucketCode(deps.world);
+    return new Services(deps, fences, bucketCode);
   }
 
-  private constructor(parts: ServicesParts, fences: Fences, bucketCode: BucketCode | undefined) {
-    this.#parts = parts;
+  private constructor(deps: ServicesDeps, fences: Fences, bucketCode: BucketCode | undefined) {
+    this.#deps = deps;
     this.#fences = fences;
-    const { config, jobs, logger, machine, memory, peers, raft, self, store, world } = parts;
+    const { config, jobs, logger, machine, memory, peers, raft, self, store, world } = deps;
     const { id: nodeId, nodeEpoch } = self, { random, crc32c = crc32cByTables } = world;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
-    const metadata = this.#metadata = new Metadata({ ...parts, clock });
+    const metadata = this.#metadata = new Metadata({ ...deps, clock });
     const settings = new NodeSettings(config, metadata);
     const meter = new AppendMeter();
     const cache = new RangeCache(clock, memory.bytesOf("readCache"));
     memory.observe("readCache", () => cache.usedBytes);
     const base = {
-      ...parts,
+      ...deps,
       nodeId,
       nodeEpoch,
-      clusterId: parts.identity.clusterId!,
+      clusterId: deps.identity.clusterId!,
       clock,
       random,
       crc32c,
@@ -324,7 +324,7 @@ export class Services {
     this.features = createFeatures(context, { bucket, startCleaner: world.startCleaner });
     const { features } = this, { backup, compaction, groups, queues, transactions } = features;
     const all: readonly Feature[] = Object.values(features);
-    parts.registry.register(
+    deps.registry.register(
       { metrics: [...raftMetrics(raft), ...storageMetrics(store, world.volume)] },
       meter,
       segments,
@@ -364,7 +364,7 @@ export class Services {
       volumes.endpoints,
       serveReplicas(segments, clock),
       ...servePartitions(routes, watermarkWatcher),
-      parts.storageQuotas.endpoints,
+      deps.storageQuotas.endpoints,
       serveStatus(() => this.broker.status()),
       ...all.flatMap((feature) => feature.endpoints),
     ];
@@ -392,13 +392,13 @@ export class Services {
     ];
     this.#stopOrder = [
       jobs,
-      parts.storageQuotas,
+      deps.storageQuotas,
       availability,
       housekeeping,
       transactions,
       groups,
       this.broker.imports,
-      parts.rollbackDetector,
+      deps.rollbackDetector,
       membership,
       secretRotation,
       repair,
@@ -418,9 +418,9 @@ export class Services {
 
   start(): void {
     const listeners = new Set(this.#notifyOrder);
-    this.#parts.machine.subscribe((change) => {
+    this.#deps.machine.subscribe((change) => {
       for (const listener of listeners) listener.metadataChanged?.(change);
-      if (change === null || change.kind === "node") this.#parts.rollbackDetector.nodesChanged();
+      if (change === null || change.kind === "node") this.#deps.rollbackDetector.nodesChanged();
     });
     for (const component of new Set(this.#startOrder)) component.start?.();
     this.#startReplicas();
@@ -457,12 +457,12 @@ export class Services {
   raftChanged(): void {
     this.#leases.check();
     this.membership.raftChanged();
-    const { role } = this.#parts.raft.status;
+    const { role } = this.#deps.raft.status;
     if (role === this.#raftRole) return;
     this.#raftRole = role;
     // Deferred, because this is a callback from Raft, which must not be re-entered.
     if (role === "leader") {
-      this.#parts.world.clock.soon(() => this.#isStopped || this.detector.onElected());
+      this.#deps.world.clock.soon(() => this.#isStopped || this.detector.onElected());
     }
     this.#failover.changed();
     this.#repair.changed(null);
@@ -477,8 +477,7 @@ export class Services {
    * accepted the node as a follower with an intact log. Otherwise a rolled-back node would vouch for lost records.
    */
   async #startReplicas(): Promise<void> {
-    const { events, logger, machine, rollbackDetector, peers, self, world: { clock } } =
-      this.#parts;
+    const { events, logger, machine, rollbackDetector, peers, self, world: { clock } } = this.#deps;
     const fences = this.#fences;
     await settleUncertain({
       nodeId: self.id,
@@ -498,7 +497,7 @@ export class Services {
     this.availability.announceDiskFree();
     this.broker.imports.deleteLeftovers();
     const isRemoved = (incarnation: string) => machine.state.removed.has(incarnation);
-    rollbackDetector.start({ clock, jobs: this.#parts.jobs, peers, isRemoved });
+    rollbackDetector.start({ clock, jobs: this.#deps.jobs, peers, isRemoved });
     // Segments whose only replica is local could not open before this point.
     this.segments.metadataChanged();
   }

@@ -28,7 +28,7 @@ import {
   Reserve,
   type ReserveOptions,
   resolveLater,
-  type StoreParts,
+  type StoreDeps,
   toCorruptRange,
 } from "./writing/mod.ts";
 import {
@@ -75,7 +75,7 @@ import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 
 /** Dependencies and recovered state of a store. */
 interface WalStoreOptions
-  extends Omit<StoreParts, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool"> {
+  extends Omit<StoreDeps, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool"> {
   crc: Crc32c;
   durability: Durability;
   bootId: string;
@@ -92,7 +92,7 @@ export class WalStore implements LogStore {
   readonly recovery: RecoveryReport;
   /** See {@link LogReader}. */
   readonly reader: LogReader;
-  readonly #parts: StoreParts;
+  readonly #deps: StoreDeps;
   /** Store-wide fields of every checkpoint. */
   readonly #identity: Pick<StoreImage, "storeId" | "salt" | "bootId" | "durability">;
   readonly #isNew: boolean;
@@ -122,7 +122,7 @@ export class WalStore implements LogStore {
     const epoch = { number: 0, nextGeneration: image.nextGeneration };
     const { clock, crc, disk, logger, random } = options;
     const pool = new ChunkPool(disk, limits);
-    const parts: StoreParts = {
+    const deps: StoreDeps = {
       clock,
       disk,
       epoch,
@@ -136,11 +136,11 @@ export class WalStore implements LogStore {
       journaled: new JournaledRecords({ limits, pool }),
       mark: new CheckpointMark(epoch),
     };
-    this.#parts = parts;
-    this.#reserve = new Reserve(parts, options.reserve);
-    const cold = this.#cold = new ColdLogs(parts, this.#reserve);
+    this.#deps = deps;
+    this.#reserve = new Reserve(deps, options.reserve);
+    const cold = this.#cold = new ColdLogs(deps, this.#reserve);
     this.reader = new LogReader({
-      ...parts,
+      ...deps,
       loadExtents: (log) => cold.load(log),
       makeWarm: (log) => cold.makeWarm(log),
     });
@@ -159,19 +159,19 @@ export class WalStore implements LogStore {
       files.claim({ file, start, length: sizeBytes });
       file.cold.release(start, start + sizeBytes);
     }
-    const allocator = new FrameAllocator(parts);
-    const placer = new ExtentPlacer(parts, allocator);
-    const journal = new Journal(parts, { allocator, list: placer.list, log });
-    const layout = new CycleLayout(parts, journal, placer);
+    const allocator = new FrameAllocator(deps);
+    const placer = new ExtentPlacer(deps, allocator);
+    const journal = new Journal(deps, { allocator, list: placer.list, log });
+    const layout = new CycleLayout(deps, journal, placer);
     // The mover runs concurrently with the commit cycle, so it needs its own placer.
-    const mover = new RecordMover(parts, journal, new ExtentPlacer(parts, allocator));
-    const checkpoints = new CheckpointManager(parts, {
+    const mover = new RecordMover(deps, journal, new ExtentPlacer(deps, allocator));
+    const checkpoints = new CheckpointManager(deps, {
       checkpoint,
       journal,
       layout,
       reserve: this.#reserve,
       heldExtents: recovered.heldExtents,
-      checkpointWriter: this.#checkpointWriter = new CheckpointWriter(parts, {
+      checkpointWriter: this.#checkpointWriter = new CheckpointWriter(deps, {
         cold,
         reserve: this.#reserve,
         throwIfFailed: () => this.#throwIfFailed(),
@@ -180,9 +180,9 @@ export class WalStore implements LogStore {
       describe: () => this.#describe(),
     });
     this.#checkpoints = checkpoints;
-    this.#commit = new GroupCommit(parts, { checkpoints, journal, layout, mover });
+    this.#commit = new GroupCommit(deps, { checkpoints, journal, layout, mover });
     checkpoints.commit = this.#commit;
-    this.#eraser = new Eraser(parts, {
+    this.#eraser = new Eraser(deps, {
       checkpoints,
       cold,
       commit: this.#commit,
@@ -217,7 +217,7 @@ export class WalStore implements LogStore {
     return this.#commit.isBacklogged;
   }
   get stats(): StoreStats {
-    const commit = this.#commit, { files } = this.#parts, eraser = this.#eraser;
+    const commit = this.#commit, { files } = this.#deps, eraser = this.#eraser;
     return {
       ...commit.counts,
       // Computed lazily, because it is expensive and frequent callers need only the counters.
@@ -235,7 +235,7 @@ export class WalStore implements LogStore {
   }
 
   get unusedBytes(): number {
-    return this.#parts.files.freeBytes - this.#eraser.returningBytes;
+    return this.#deps.files.freeBytes - this.#eraser.returningBytes;
   }
 
   drained(): Promise<void> {
@@ -243,10 +243,10 @@ export class WalStore implements LogStore {
   }
 
   readonly readFile: ReadFile = async (name, { fileOffset, into }) => {
-    const file = this.#parts.files.get(dataFileNumber(name)!).disk;
+    const file = this.#deps.files.get(dataFileNumber(name)!).disk;
     if (file === null) return 0;
     const read = { file, fileOffset, buffer: into, bufferOffset: 0, length: into.length, got: 0 };
-    await this.#parts.disk.read([read]);
+    await this.#deps.disk.read([read]);
     return read.got;
   };
 
@@ -457,7 +457,7 @@ export class WalStore implements LogStore {
   }
 
   #add(image: LogImage): WalLog {
-    const { files } = this.#parts;
+    const { files } = this.#deps;
     const { durability } = this.#identity;
     const isCriticalLog = this.#reserve.accessFor(image.name, false) === "critical";
     const log = new WalLog(image, { durability, files, isCriticalLog, store: this });
@@ -473,7 +473,7 @@ export class WalStore implements LogStore {
     if (log.isSealed) return new LogClosedError(`Log ${log.name} is sealed.`);
     if (log.id > WRITABLE_LOG_ID_MAX && !log.isCriticalLog) return noLogIds();
     const bytes = batch.bytes.length;
-    const { batchBytesMax: bytesMax } = this.#parts.limits;
+    const { batchBytesMax: bytesMax } = this.#deps.limits;
     if (bytes > bytesMax) {
       return new TooLargeError(
         `A batch of ${bytes} bytes (including a 4-byte length per record) exceeds the limit of ` +
@@ -491,7 +491,7 @@ export class WalStore implements LogStore {
     log.changes++;
     log.isSealed = false;
     this.#cold.makeWarm(log);
-    this.#parts.mark.preserve(log);
+    this.#deps.mark.preserve(log);
     this.#eraser.recordTruncation(log);
     const { filling } = this.#commit;
     // A truncation at the start of an extent removes the entire extent.
@@ -530,7 +530,7 @@ export class WalStore implements LogStore {
     const { filling } = this.#commit;
     log.changes++;
     this.#cold.makeWarm(log);
-    this.#parts.mark.preserve(log);
+    this.#deps.mark.preserve(log);
     const isAll = point.position === log.extentsWritten.position &&
       log.laidOut.position === point.position;
     const keptFrom = isAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
@@ -555,13 +555,13 @@ export class WalStore implements LogStore {
   }
 
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
-    const logs = { [Symbol.iterator]: () => this.#parts.mark.images(this.#cold.warm) };
+    const logs = { [Symbol.iterator]: () => this.#deps.mark.images(this.#cold.warm) };
     return { ...this.#identity, nextLogId: this.#nextLogId, logs, coldList: this.#cold.image };
   }
 
   /** Registers the records that recovery found only in the journal. */
   #adopt(log: LogState, data: readonly DataRecords[]): void {
-    const { journaled } = this.#parts;
+    const { journaled } = this.#deps;
     for (const records of data) {
       const { bytes, count, entryCount, position } = records;
       assert(position === log.writtenPosition, "journaled records follow the log's end");
@@ -596,7 +596,7 @@ export class WalStore implements LogStore {
     } finally {
       await this.reader.close();
       await this.#cold.close();
-      await this.#parts.files.close();
+      await this.#deps.files.close();
     }
   }
 
@@ -608,7 +608,7 @@ export class WalStore implements LogStore {
       if (before === 0) return;
       // A failed store has no further cycles to wait for.
       this.#throwIfFailed();
-      this.#commit.moveSomeToExtents(this.#parts.limits.cycleMoveBytesMax);
+      this.#commit.moveSomeToExtents(this.#deps.limits.cycleMoveBytesMax);
       await this.#commit.filling.done();
       // The move runs concurrently with the cycle, and finishes later.
       await this.#commit.inFlightDone();
@@ -621,7 +621,7 @@ export class WalStore implements LogStore {
       await this.#checkpoints.writeClean();
     } catch (error) {
       if (!isNoSpace(error)) throw error;
-      this.#parts.logger.log("warn", "disk is full; the next start will run crash recovery");
+      this.#deps.logger.log("warn", "disk is full; the next start will run crash recovery");
     }
   }
 
@@ -668,11 +668,11 @@ class WalLog extends LogState implements Log {
 
   constructor(
     image: LogImage,
-    parts: { durability: Durability; files: DataFiles; isCriticalLog: boolean; store: WalStore },
+    deps: { durability: Durability; files: DataFiles; isCriticalLog: boolean; store: WalStore },
   ) {
-    super(image, parts);
-    this.isCriticalLog = parts.isCriticalLog;
-    this.#store = parts.store;
+    super(image, deps);
+    this.isCriticalLog = deps.isCriticalLog;
+    this.#store = deps.store;
   }
 
   get startPosition(): number {

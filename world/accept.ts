@@ -28,8 +28,8 @@ export const CONNECTION_STEP_MS = 0.25;
  * ⛔ Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that wait for their
  * first request are unauthenticated, and the number of those is limited.
  */
-export function admitConnection(turns: Scheduler): Promise<void> | undefined {
-  return turns.admit("connection", CONNECTION_STEP_MS);
+export function admitConnection(scheduler: Scheduler): Promise<void> | undefined {
+  return scheduler.admit("connection", CONNECTION_STEP_MS);
 }
 
 /** Options of {@link acceptAll}. `who` names the kind of peer that connects, for the log. */
@@ -52,7 +52,7 @@ export async function acceptAll(
       if (connection === null) return;
       serve(connection);
       // Yield, so that a flood of new connections cannot starve existing ones.
-      await admitConnection(clock.turns);
+      await admitConnection(clock.scheduler);
     } catch (error) {
       if (failureLog.admit(clock.nowMs())) {
         const address = formatAddress(listener.address);

@@ -12,10 +12,10 @@ export interface Clock extends EventLoop {
   /** Unix time in milliseconds, for logs, display and message age. It may jump, so never use it for ordering. */
   wallMs(): number;
   /** The scheduler of this event loop. All potentially long-running work yields through it. */
-  readonly turns: Scheduler;
+  readonly scheduler: Scheduler;
 }
 
-/** Yields to the I/O events that are already pending. Long-running work uses `clock.turns` instead. */
+/** Yields to the I/O events that are already pending. Long-running work uses `clock.scheduler` instead. */
 export function nextTurn(clock: Pick<Clock, "soon">): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve));
 }

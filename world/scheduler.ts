@@ -137,7 +137,7 @@ class LaneState {
 }
 
 /**
- * The scheduler of one event loop. Each `Clock` has one, as `clock.turns`.
+ * The scheduler of one event loop. Each `Clock` has one, as `clock.scheduler`.
  *
  * @example
  * ```ts

@@ -26,7 +26,7 @@ class WorkClock extends SimClock {
   /** Works for `totalMs` in steps of half a millisecond. */
   async workIn(lane: Lane, totalMs: number, onStep = () => {}): Promise<void> {
     for (let step = 0; step < 2 * totalMs; step++) {
-      if (this.turns.isTimeUp) await this.turns.next(lane);
+      if (this.scheduler.isTimeUp) await this.scheduler.next(lane);
       this.work(0.5);
       onStep();
     }
@@ -36,16 +36,16 @@ class WorkClock extends SimClock {
 Deno.test("Scheduler bounds the total work of all lanes in each turn", async () => {
   const clock = new WorkClock();
   const read = async () => {
-    await clock.turns.admit("read", 1);
+    await clock.scheduler.admit("read", 1);
     clock.work(0.5);
-    clock.turns.finish("read", 1);
+    clock.scheduler.finish("read", 1);
   };
   await clock.settle(Promise.all([
     ...(["request", "request", "background", "decompress"] as const).map((lane) =>
       clock.workIn(lane, 50)
     ),
     ...Array.from({ length: 100 }, read),
-    clock.turns.forEach(Array.from({ length: 500 }), () => clock.work(1 / 16)),
+    clock.scheduler.forEach(Array.from({ length: 500 }), () => clock.work(1 / 16)),
   ]));
   assert.ok(Math.max(...clock.turnsMs.slice(1)) <= TURN_MS + 1, `${clock.turnsMs}`);
 });
@@ -73,35 +73,35 @@ Deno.test("Scheduler lets a short request and a yielding session overtake long r
     const before = clock.turnsMs.length;
     return clock.settle(wait.then(() => clock.turnsMs.length - before));
   };
-  assert.equal(await turnsFor(clock.turns.nextAfter(1)), 1);
-  assert.equal(await turnsFor(clock.turns.rest()), 1);
-  assert.ok(await turnsFor(clock.turns.nextAfter(1000)) >= 100);
+  assert.equal(await turnsFor(clock.scheduler.nextAfter(1)), 1);
+  assert.equal(await turnsFor(clock.scheduler.rest()), 1);
+  assert.ok(await turnsFor(clock.scheduler.nextAfter(1000)) >= 100);
 });
 
 Deno.test("Scheduler.admit() bounds steps that have not run yet, and preserves their order", async () => {
   const clock = new WorkClock();
   const turnOf: number[] = [];
   await clock.settle(Promise.all(Array.from({ length: 6 }, async (_, step) => {
-    await clock.turns.admit("receive", TURN_MS / 2);
+    await clock.scheduler.admit("receive", TURN_MS / 2);
     turnOf[step] = clock.turnsMs.length;
   })));
   assert.deepEqual(turnOf, [1, 1, 2, 2, 3, 3]);
 });
 
 Deno.test("Scheduler pauses a lane that has exceeded its budget, and no other", async () => {
-  const clock = new SimClock(), { turns } = clock;
-  turns.spend("decompress", 38);
-  await clock.settle(turns.next("request"));
-  assert.deepEqual([clock.nowMs(), turns.isSpent("decompress")], [0, true]);
-  await clock.settle(turns.next("decompress"));
-  assert.deepEqual([clock.nowMs(), turns.isSpent("decompress")], [30, false]);
+  const clock = new SimClock(), { scheduler } = clock;
+  scheduler.spend("decompress", 38);
+  await clock.settle(scheduler.next("request"));
+  assert.deepEqual([clock.nowMs(), scheduler.isSpent("decompress")], [0, true]);
+  await clock.settle(scheduler.next("decompress"));
+  assert.deepEqual([clock.nowMs(), scheduler.isSpent("decompress")], [30, false]);
 });
 
 Deno.test("Scheduler.forEach() yields even if the clock does not advance, and observes changes", async () => {
   const clock = new SimClock();
   const items = new Set(Array.from({ length: 3000 }, (_, i) => i));
   let visited = 0;
-  const done = clock.turns.forEach(items, () => void visited++);
+  const done = clock.scheduler.forEach(items, () => void visited++);
   assert.equal(visited, 1024);
   items.delete(1024);
   await clock.settle(done);
@@ -109,24 +109,24 @@ Deno.test("Scheduler.forEach() yields even if the clock does not advance, and ob
 });
 
 Deno.test("Scheduler serves only the urgent lanes during the recovery period after a long step", async () => {
-  const clock = new WorkClock(), { turns } = clock;
-  const first = turns.next("request").then(() => clock.work(100));
-  const second = turns.next("background").then(() => clock.nowMs());
+  const clock = new WorkClock(), { scheduler } = clock;
+  const first = scheduler.next("request").then(() => clock.work(100));
+  const second = scheduler.next("background").then(() => clock.nowMs());
   const short = first.then(async () => {
-    for (let step = 0; step < 10; step++) await turns.next("short");
+    for (let step = 0; step < 10; step++) await scheduler.next("short");
     return clock.nowMs();
   });
   assert.deepEqual(await clock.settle(Promise.all([short, second])), [100, 105]);
 });
 
 Deno.test("Scheduler serves the other lanes even if every turn is long", async () => {
-  const clock = new WorkClock(), { turns } = clock;
+  const clock = new WorkClock(), { scheduler } = clock;
   let longTurns = 0;
   const overload = (async () => {
-    for (; longTurns < 100; longTurns++) await turns.next("short").then(() => clock.work(30));
+    for (; longTurns < 100; longTurns++) await scheduler.next("short").then(() => clock.work(30));
   })();
   const read = (async () => {
-    for (let step = 0; step < 10; step++) await turns.next("read");
+    for (let step = 0; step < 10; step++) await scheduler.next("read");
     return longTurns;
   })();
   const [waitedTurns] = await clock.settle(Promise.all([read, overload]));
@@ -134,25 +134,25 @@ Deno.test("Scheduler serves the other lanes even if every turn is long", async (
 });
 
 Deno.test("Scheduler.throttle() stops only the allocation-heavy lanes", async () => {
-  const clock = new SimClock(), { turns } = clock;
-  turns.throttle({ isStopped: true, afterLargeStepMs: 0 });
-  const read = turns.admit("read", 1)?.then(() => clock.nowMs());
-  turns.finish("read", 1);
-  assert.ok(turns.isSpent("decompress"));
-  await clock.settle(turns.next("request"));
+  const clock = new SimClock(), { scheduler } = clock;
+  scheduler.throttle({ isStopped: true, afterLargeStepMs: 0 });
+  const read = scheduler.admit("read", 1)?.then(() => clock.nowMs());
+  scheduler.finish("read", 1);
+  assert.ok(scheduler.isSpent("decompress"));
+  await clock.settle(scheduler.next("request"));
   await clock.runFor(10);
-  turns.throttle({ isStopped: false, afterLargeStepMs: 0 });
+  scheduler.throttle({ isStopped: false, afterLargeStepMs: 0 });
   assert.equal(await clock.settle(Promise.resolve(read)), 10);
 });
 
 Deno.test("Scheduler.throttle() pauses a lane only after a large step", async () => {
-  const clock = new SimClock(), { turns } = clock;
+  const clock = new SimClock(), { scheduler } = clock;
   const stoppedLanes = () => {
-    turns.throttle({ isStopped: false, afterLargeStepMs: 100 });
-    return (["decompress", "read"] as const).filter((lane) => turns.isSpent(lane));
+    scheduler.throttle({ isStopped: false, afterLargeStepMs: 100 });
+    return (["decompress", "read"] as const).filter((lane) => scheduler.isSpent(lane));
   };
   assert.deepEqual(stoppedLanes(), []);
-  turns.reportLargeStep("decompress");
+  scheduler.reportLargeStep("decompress");
   assert.deepEqual(stoppedLanes(), ["decompress"]);
   await clock.runFor(100);
   assert.deepEqual(stoppedLanes(), []);

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { TurnTasks } from "./turn_tasks.ts";
 
 Deno.test("TurnTasks batches the tasks of a turn, and defers newly added ones to the next turn", () => {
-  const turns: (() => void)[] = [];
-  const tasks = new TurnTasks({ soon: (task) => void turns.push(task) });
+  const scheduler: (() => void)[] = [];
+  const tasks = new TurnTasks({ soon: (task) => void scheduler.push(task) });
   const done: string[] = [];
   const add = (name: string, next?: string) =>
     tasks.add({
@@ -14,10 +14,10 @@ Deno.test("TurnTasks batches the tasks of a turn, and defers newly added ones to
     });
   add("a", "c");
   add("b");
-  assert.equal(turns.length, 1);
-  turns.shift()!();
+  assert.equal(scheduler.length, 1);
+  scheduler.shift()!();
   assert.deepEqual(done, ["a", "b"]);
-  turns.shift()!();
+  scheduler.shift()!();
   assert.deepEqual(done, ["a", "b", "c"]);
-  assert.equal(turns.length, 0);
+  assert.equal(scheduler.length, 0);
 });

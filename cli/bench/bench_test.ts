@@ -166,7 +166,7 @@ Deno.test("OpenLoad measures latency from the scheduled time, even for requests 
     wallMs: () => nowMs,
     after: () => ({ cancel: () => {} }),
     soon: queueMicrotask,
-    turns: new RealClock().turns,
+    scheduler: new RealClock().scheduler,
   };
   const answer = Uint8Array.of(2, 0, 0, 0, 0x4f, 0x4b);
   let requests = 0;

@@ -27,7 +27,7 @@ import {
   printTable,
   requireConfirmation,
   shellCommand,
-  type ShellParts,
+  type ShellDeps,
   topicName,
   type YesFlag,
 } from "./parts.ts";
@@ -44,7 +44,7 @@ const SECRETS_OF_REMOVED_NODE =
   "If the node has a --password-file or a TLS key, replace those manually.\n";
 
 /** Creates the commands, in the order in which the help lists them. */
-export function clusterCommands(parts: ShellParts): Command[] {
+export function clusterCommands(parts: ShellDeps): Command[] {
   return [
     stateCommand(parts),
     topicsCommand(parts),
@@ -59,7 +59,7 @@ export function clusterCommands(parts: ShellParts): Command[] {
   ];
 }
 
-function topicsCommand(parts: ShellParts): Command {
+function topicsCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "topics",
     summary: "List all topics.",
@@ -79,7 +79,7 @@ function topicsCommand(parts: ShellParts): Command {
     .addCommand(replicationCommand(parts));
 }
 
-function stateCommand(parts: ShellParts): Command {
+function stateCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "state",
     summary: "Show a topic's segments and leaders as JSON.",
@@ -91,7 +91,7 @@ function stateCommand(parts: ShellParts): Command {
     );
 }
 
-function metricsCommand(parts: ShellParts): Command {
+function metricsCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "metrics",
     summary: "Show a node's Raft metrics, or all metrics.",
@@ -103,11 +103,11 @@ function metricsCommand(parts: ShellParts): Command {
     );
 }
 
-function printJson({ output }: ShellParts, report: unknown, { json }: JsonFlag): void {
+function printJson({ output }: ShellDeps, report: unknown, { json }: JsonFlag): void {
   output.out(`${json ? printableJson(report) : showJson(report, output.paint)}\n`);
 }
 
-function nodesCommand(parts: ShellParts): Command {
+function nodesCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "nodes",
     summary: "List nodes, with leader and replica counts.",
@@ -121,7 +121,7 @@ function nodesCommand(parts: ShellParts): Command {
 }
 
 function printList<Name extends "nodes" | "topics">(
-  parts: ShellParts,
+  parts: ShellDeps,
   { json }: JsonFlag,
   name: Name,
   table: (items: Awaited<ReturnType<typeof listOf<Name>>>) => string[],
@@ -145,7 +145,7 @@ function ifAuthorized<T>(response: Promise<T>): Promise<T | null> {
   });
 }
 
-function checkCommand(parts: ShellParts): Command {
+function checkCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "check",
     summary: "Check nodes, replicas and background jobs.",
@@ -169,7 +169,7 @@ function checkCommand(parts: ShellParts): Command {
     });
 }
 
-function watchCommand(parts: ShellParts): Command {
+function watchCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "watch",
     summary: "Monitor nodes, topics and message rates.",
@@ -191,7 +191,7 @@ function watchCommand(parts: ShellParts): Command {
     );
 }
 
-function deleteCommand(parts: ShellParts): Command {
+function deleteCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "delete",
     summary: "Delete a topic and all its messages.",
@@ -211,7 +211,7 @@ function deleteCommand(parts: ShellParts): Command {
     });
 }
 
-function trimCommand(parts: ShellParts): Command {
+function trimCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "trim",
     summary: "Delete the messages before an offset.",
@@ -237,7 +237,7 @@ function trimCommand(parts: ShellParts): Command {
     });
 }
 
-function expectNodesCommand(parts: ShellParts): Command {
+function expectNodesCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "expect",
     summary: "Set the expected number of nodes.",
@@ -251,7 +251,7 @@ function expectNodesCommand(parts: ShellParts): Command {
     });
 }
 
-function newBackupPrefixCommand(parts: ShellParts): Command {
+function newBackupPrefixCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "new-backup-prefix",
     summary: "Continue the backup under a new prefix.",
@@ -274,7 +274,7 @@ function newBackupPrefixCommand(parts: ShellParts): Command {
     });
 }
 
-function removeNodeCommand(parts: ShellParts): Command {
+function removeNodeCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "remove-node",
     summary: "Drain a node and remove it from the cluster.",
@@ -293,7 +293,7 @@ function removeNodeCommand(parts: ShellParts): Command {
     });
 }
 
-function rotateSecretCommand(parts: ShellParts): Command {
+function rotateSecretCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "rotate-secret",
     summary: "Rotate the cluster secret that authenticates nodes.",

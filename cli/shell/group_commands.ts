@@ -17,7 +17,7 @@ import {
   printTable,
   requireConfirmation,
   shellCommand,
-  type ShellParts,
+  type ShellDeps,
   type YesFlag,
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
@@ -28,8 +28,8 @@ function pathOf(group: string): `/v1/groups/${string}` {
 }
 
 /** Creates the `groups` command and its subcommands. */
-export function groupsCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+export function groupsCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "groups",
     summary: "Show consumer groups and their lag.",
     note: '"lag" is the number of messages that the group has not consumed yet.',
@@ -39,13 +39,13 @@ export function groupsCommand(parts: ShellParts): Command {
     .clientAction(async (client, group: string | undefined, { json }: JsonFlag) => {
       if (group === undefined) {
         const groups = await listOf(client, "groups");
-        return printTable(parts, { groups }, { json, table: () => groupsTable(groups) });
+        return printTable(deps, { groups }, { json, table: () => groupsTable(groups) });
       }
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
-      printTable(parts, details, { json, table: offsetsTable });
+      printTable(deps, details, { json, table: offsetsTable });
     })
-    .addCommand(resetCommand(parts))
-    .addCommand(deleteCommand(parts));
+    .addCommand(resetCommand(deps))
+    .addCommand(deleteCommand(deps));
 }
 
 /** Returns the table of groups. */
@@ -82,8 +82,8 @@ export function offsetsTable(
   return alignedTable(["partition", ...counts, "last commit", "member"], rows, { right: counts });
 }
 
-function resetCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function resetCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "reset",
     summary: "Reset the offsets of an inactive group.",
     note: TARGET_NOTE + "A time selects the first message with that timestamp or a later one.",
@@ -105,19 +105,19 @@ function resetCommand(parts: ShellParts): Command {
         const { partition, topic } = splitPartition(name)!;
         const body = { ...to, topic, partition: partition ?? undefined, dryRun };
         const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, body);
-        printTable(parts, { changes }, { json, table: () => changesTable(changes, dryRun) });
+        printTable(deps, { changes }, { json, table: () => changesTable(changes, dryRun) });
         if (changes.every(({ from }) => from === null)) {
-          parts.warn(
-            `${group} had no committed offsets in ${name}. Check the group name with ${parts.prefix}groups`,
+          deps.warn(
+            `${group} had no committed offsets in ${name}. Check the group name with ${deps.prefix}groups`,
           );
         }
-        if (!json && !dryRun) printOk(parts.output);
+        if (!json && !dryRun) printOk(deps.output);
       },
     );
 }
 
-function deleteCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function deleteCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "delete",
     summary: "Delete an inactive group and its offsets.",
     note: "Prompts for confirmation if standard input is a terminal.",
@@ -125,13 +125,13 @@ function deleteCommand(parts: ShellParts): Command {
   }).argument("<group>")
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, group: string, { yes }: YesFlag) => {
-      if (!yes && parts.confirm !== null) {
+      if (!yes && deps.confirm !== null) {
         const { partitionCount } = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
         const offsets = `committed offsets for ${counted(partitionCount, "partition")}`;
         const question = `Delete ${printableText(group)} and its ${offsets}?`;
-        await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted." });
+        await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted." });
       }
       await client.http(`DELETE ${pathOf(group)}`);
-      printOk(parts.output);
+      printOk(deps.output);
     });
 }

@@ -14,7 +14,7 @@ import { addExamples, FailureError, nearest, type Output, UsageError } from "../
 export type Interruptible<T> = (signal: AbortSignal) => Promise<T>;
 
 /** Dependencies of a `walrus cli` command. */
-export interface ShellParts {
+export interface ShellDeps {
   output: Output;
   /** Prefix for examples: `walrus cli `, or empty in the interactive shell. */
   prefix: string;
@@ -53,11 +53,11 @@ export interface CommandTexts {
 
 /** A `walrus cli` command. */
 export class ShellCommand extends Command {
-  readonly #parts: ShellParts;
+  readonly #deps: ShellDeps;
 
-  constructor(name: string, parts: ShellParts) {
+  constructor(name: string, deps: ShellDeps) {
     super(name);
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Like `action()`, but connects first, and passes the client before the arguments and flags. */
@@ -65,7 +65,7 @@ export class ShellCommand extends Command {
     action: (client: WalrusClient, ...args: Args) => Promise<number | void>,
   ): this {
     return this.action((...args) =>
-      this.#parts.withClient((client) => action(client, ...args as Args))
+      this.#deps.withClient((client) => action(client, ...args as Args))
     );
   }
 }
@@ -76,10 +76,10 @@ export type JsonFlag = { json?: boolean };
 export type YesFlag = { yes?: boolean | undefined };
 
 /** Creates a command with its help text, and an upper-case alias as in the text protocol. */
-export function shellCommand(parts: ShellParts, options: CommandTexts): ShellCommand {
-  const command = new ShellCommand(options.name, parts).description(options.summary);
+export function shellCommand(deps: ShellDeps, options: CommandTexts): ShellCommand {
+  const command = new ShellCommand(options.name, deps).description(options.summary);
   if (options.note !== undefined) command.addHelpText("after", `\n${options.note}`);
-  addExamples(command, parts.prefix, options.examples);
+  addExamples(command, deps.prefix, options.examples);
   return command.alias(options.name.toUpperCase());
 }
 
@@ -112,7 +112,7 @@ export function unknownCommandError(
 
 /** Prints JSON on one line, or a table. */
 export function printTable<T>(
-  { output }: Pick<ShellParts, "output">,
+  { output }: Pick<ShellDeps, "output">,
   response: T,
   { json, table }: { json: boolean | undefined; table: (response: T) => readonly string[] },
 ): void {
@@ -138,7 +138,7 @@ export function topicName(text: string): string {
 
 /** Prompts on a terminal before an irreversible step, unless `yes` is set. Throws `cancelMessage` if declined. */
 export async function requireConfirmation(
-  { confirm }: ShellParts,
+  { confirm }: ShellDeps,
   { question, cancelMessage = "Nothing was changed.", yes }: YesFlag & {
     question: string;
     cancelMessage?: string;

@@ -6,11 +6,11 @@
 
 import type { Command } from "commander";
 import { type Output, wordOf } from "../common/mod.ts";
-import { shellCommand, type ShellParts, unknownCommandError } from "./parts.ts";
+import { shellCommand, type ShellDeps, unknownCommandError } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 
 /** Creates the commands. `exit` and `quit` call `onExit`. */
-export function promptCommands(parts: ShellParts, onExit: () => void): Command[] {
+export function promptCommands(parts: ShellDeps, onExit: () => void): Command[] {
   const commands = shellCommands(parts);
   const leave = (name: string, summary: string) =>
     shellCommand(parts, { name, summary, examples: ["exit", "quit"] }).action(onExit);

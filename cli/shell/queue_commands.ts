@@ -25,7 +25,7 @@ import {
   printTable,
   requireConfirmation,
   shellCommand,
-  type ShellParts,
+  type ShellDeps,
   type YesFlag,
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
@@ -39,8 +39,8 @@ function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
 }
 
 /** Creates the `queues` command and its subcommands. */
-export function queuesCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+export function queuesCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "queues",
     summary: "Show queues, their backlog and their workers.",
     note: '"retried" and "lost" are totals since the queue was created. "lost" counts\n' +
@@ -53,19 +53,19 @@ export function queuesCommand(parts: ShellParts): Command {
       async (client, topic: string | undefined, queue: string | undefined, { json }: JsonFlag) => {
         if (queue !== undefined) {
           const details = await client.http<QueueDetails>(`GET ${pathOf(topic!, queue)}`);
-          return printTable(parts, details, { json, table: detailsTables });
+          return printTable(deps, details, { json, table: detailsTables });
         }
         const all = await listOf(client, "queues");
         const queues = all.filter((each) => each.topic === (topic ?? each.topic));
-        printTable(parts, { queues }, { json, table: () => queuesTable(queues) });
+        printTable(deps, { queues }, { json, table: () => queuesTable(queues) });
       },
     )
-    .addCommand(setCommand(parts))
-    .addCommand(purgeCommand(parts))
-    .addCommand(seekCommand(parts))
-    .addCommand(deadLettersCommand(parts))
-    .addCommand(redriveCommand(parts))
-    .addCommand(deleteCommand(parts));
+    .addCommand(setCommand(deps))
+    .addCommand(purgeCommand(deps))
+    .addCommand(seekCommand(deps))
+    .addCommand(deadLettersCommand(deps))
+    .addCommand(redriveCommand(deps))
+    .addCommand(deleteCommand(deps));
 }
 
 function queuesTable(queues: readonly Queue[]): string[] {
@@ -102,8 +102,8 @@ function detailsTables(details: QueueDetails): string[] {
   ];
 }
 
-function setCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function setCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "set",
     summary: "Create a queue, or change its settings.",
     note: "Queues with the same name share their settings across topics.",
@@ -116,13 +116,13 @@ function setCommand(parts: ShellParts): Command {
     .clientAction(
       async (client, topic: string, queue: string, { config = {} }: { config?: object }) => {
         await client.http(`PUT ${pathOf(topic, queue)}`, { settings: config });
-        printOk(parts.output);
+        printOk(deps.output);
       },
     );
 }
 
-function purgeCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function purgeCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "purge",
     summary: "Discard all available and delayed messages.",
     note: "In-flight messages, dead letters and the topic are not affected.\n" +
@@ -132,14 +132,14 @@ function purgeCommand(parts: ShellParts): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
       const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
-      await requireConfirmation(parts, { question, cancelMessage: "Nothing was purged.", yes });
+      await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });
       const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
-      printOk(parts.output, ` ${counted(purged, "message")} purged`);
+      printOk(deps.output, ` ${counted(purged, "message")} purged`);
     });
 }
 
-function seekCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function seekCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "seek",
     summary: "Reset a queue's offset to replay or skip messages.",
     note: TARGET_NOTE +
@@ -162,14 +162,14 @@ function seekCommand(parts: ShellParts): Command {
     .clientAction(async (client, name: string, queue: string, flags: ResetFlags & YesFlag) => {
       const { dryRun = false, json, to, yes } = flags;
       const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
-      await requireConfirmation(parts, { question, yes: yes || dryRun });
+      await requireConfirmation(deps, { question, yes: yes || dryRun });
       const { partition, topic } = splitPartition(name)!;
       const path = pathOf(topic, queue),
         body = { ...to, partition: partition ?? undefined, dryRun };
       const { changes } = await client.http<QueueChanges>(`POST ${path}/seek`, body);
       const rows = changes.map((change) => ({ ...change, topic }));
-      printTable(parts, { changes }, { json, table: () => changesTable(rows, dryRun) });
-      if (!json && !dryRun) printOk(parts.output);
+      printTable(deps, { changes }, { json, table: () => changesTable(rows, dryRun) });
+      if (!json && !dryRun) printOk(deps.output);
     });
 }
 
@@ -178,8 +178,8 @@ function deadLetterOffset(text: string): number {
   throw new InvalidArgumentError("Expected a dead letter id, as listed by `queues dead-letters`.");
 }
 
-function deadLettersCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function deadLettersCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "dead-letters",
     summary: "List dead letters that have not been redriven.",
     note: "Lists up to 50 dead letters, oldest first.",
@@ -206,14 +206,14 @@ function deadLettersCommand(parts: ShellParts): Command {
         ]);
         const counts = ["id", "partition", "offset", "attempts"];
         const table = () => alignedTable([...counts, "time", "reason"], rows, { right: counts });
-        printTable(parts, page, { json, table });
-        if (page.next !== null) parts.warn(`For the next page, add --from ${Number(page.next)}`);
+        printTable(deps, page, { json, table });
+        if (page.next !== null) deps.warn(`For the next page, add --from ${Number(page.next)}`);
       },
     );
 }
 
-function redriveCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function redriveCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "redrive",
     summary: "Make dead-lettered messages available again.",
     note: "Only this queue redelivers them. Their delivery count is reset.",
@@ -229,19 +229,19 @@ function redriveCommand(parts: ShellParts): Command {
           : await client.http(`POST ${path}/dead-letters/${id}/redrive`).then(() => ONE_REDRIVEN);
         const names = ["redriven", "already deleted", "remaining"];
         const row = [result.redriven, result.deleted, result.remaining].map(grouped);
-        printTable(parts, result, {
+        printTable(deps, result, {
           json,
           table: () => alignedTable(names, [row], { right: names }),
         });
         if (result.remaining > 0) {
-          parts.warn("Run the command again after workers have reduced the backlog.");
+          deps.warn("Run the command again after workers have reduced the backlog.");
         }
       },
     );
 }
 
-function deleteCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function deleteCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "delete",
     summary: "Delete a queue. The topic retains its messages.",
     note: "Workers receive errors until `queues set` creates the queue again.\n" +
@@ -251,8 +251,8 @@ function deleteCommand(parts: ShellParts): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
       const question = `Delete ${printableText(queue)} and its delivery state?`;
-      await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
+      await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       await client.http(`DELETE ${pathOf(topic, queue)}`);
-      printOk(parts.output);
+      printOk(deps.output);
     });
 }

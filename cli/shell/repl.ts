@@ -25,7 +25,7 @@ import {
 import { complete, pathsFrom } from "./completion.ts";
 import { historyPath, loadHistory, saveHistory } from "./history.ts";
 import { listOf } from "./lists.ts";
-import type { Interruptible, ShellParts } from "./parts.ts";
+import type { Interruptible, ShellDeps } from "./parts.ts";
 import { promptCommands, requireCommand } from "./prompt_commands.ts";
 import { withTopicHint } from "./topic_hint.ts";
 import { splitWords } from "./words.ts";
@@ -95,7 +95,7 @@ class ReplSession {
   isPromptingSecret = false;
   readonly #client: WalrusClient;
   readonly #output: Output;
-  readonly #parts: ShellParts;
+  readonly #deps: ShellDeps;
   readonly #topics = new Set<string>();
   #editor: readline.Interface | null = null;
   #nodes: number[] = [];
@@ -105,7 +105,7 @@ class ReplSession {
   constructor({ client, output, isInteractive }: ReplOptions) {
     this.#client = client;
     this.#output = output;
-    this.#parts = {
+    this.#deps = {
       output,
       prefix: "",
       standardInput: null,
@@ -187,7 +187,7 @@ class ReplSession {
   }
 
   #commands(): Command[] {
-    const commands = promptCommands(this.#parts, () => this.hasExited = true);
+    const commands = promptCommands(this.#deps, () => this.hasExited = true);
     const printError = (line: string, command: Command) =>
       this.#printError(`${line} (see help ${pathOf(command).split(" ")[0]})`);
     for (const command of commands.flatMap(withSubcommands)) {

@@ -9,11 +9,11 @@ import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
 import type { Replication } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
-import { printOk, requireConfirmation, shellCommand, type ShellParts, topicName } from "./parts.ts";
+import { printOk, requireConfirmation, shellCommand, type ShellDeps, topicName } from "./parts.ts";
 
 /** Creates the `replication` subcommand. */
-export function replicationCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+export function replicationCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "replication",
     summary: "Show or change a topic's replication factor.",
     note: "Replicas are added or removed in the background. Omit the factor to see the\n" +
@@ -34,13 +34,13 @@ export function replicationCommand(parts: ShellParts): Command {
             `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
             `to ${factor} and delete the excess replicas?`;
           const yes = flags.yes || factor >= now.replicationFactor;
-          await requireConfirmation(parts, { question, yes });
+          await requireConfirmation(deps, { question, yes });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
           now = await client.http<Replication>(`GET ${path}`);
         }
-        if (flags.json) parts.output.out(`${printableJson(now)}\n`);
-        else if (factor === undefined) parts.output.out(`${replicationText(now)}\n`);
-        else printOk(parts.output, ` ${replicationText(now)}`);
+        if (flags.json) deps.output.out(`${printableJson(now)}\n`);
+        else if (factor === undefined) deps.output.out(`${replicationText(now)}\n`);
+        else printOk(deps.output, ` ${replicationText(now)}`);
       },
     );
 }

@@ -24,7 +24,7 @@ import {
   promptSecretAtTerminal,
 } from "../common/mod.ts";
 import type { LocalNode } from "../../server/protocols/http/api.ts";
-import { type ShellParts, unknownCommandError } from "./parts.ts";
+import { type ShellDeps, unknownCommandError } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 import { interruptibleBySignals } from "./signals.ts";
 import { withTopicHint } from "./topic_hint.ts";
@@ -73,7 +73,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     if (cached === null || flags.dataDir) cached = accessOf(flags, passwordPrompt(output));
     return cached;
   };
-  const withClient: ShellParts["withClient"] = async (action, { connectUntilMs } = NO_RETRY) => {
+  const withClient: ShellDeps["withClient"] = async (action, { connectUntilMs } = NO_RETRY) => {
     const client = await connect(shell.opts<ShellFlags>(), { access, connectUntilMs });
     try {
       onExitCode(await withTopicHint(client, () => action(client)) ?? EXIT.ok);
@@ -81,7 +81,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       await client.close();
     }
   };
-  const parts: ShellParts = {
+  const deps: ShellDeps = {
     output,
     prefix: "walrus cli ",
     standardInput: () => Deno.stdin.readable,
@@ -93,7 +93,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       : null,
     warn: (line) => output.error(`walrus: ${printableText(line)}\n`),
   };
-  const commands = shellCommands(parts);
+  const commands = shellCommands(deps);
   shell.action(async (word: string | undefined) => {
     if (word !== undefined) {
       throw unknownCommandError(word, { commands, helpHint: "walrus cli --help" });

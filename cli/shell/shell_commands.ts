@@ -8,13 +8,13 @@ import type { Command } from "commander";
 import { clusterCommands } from "./cluster_commands.ts";
 import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
-import type { ShellParts } from "./parts.ts";
+import type { ShellDeps } from "./parts.ts";
 import { queuesCommand } from "./queue_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 
 /** Creates new command objects on each call, because a command retains the values that it has parsed. */
-export function shellCommands(parts: ShellParts): Command[] {
+export function shellCommands(parts: ShellDeps): Command[] {
   return [
     ...messageCommands(parts),
     groupsCommand(parts),

@@ -15,14 +15,14 @@ import {
   printTable,
   requireConfirmation,
   shellCommand,
-  type ShellParts,
+  type ShellDeps,
   type YesFlag,
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
 
 /** Creates the `transactions` command and its subcommand. */
-export function transactionsCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+export function transactionsCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "transactions",
     summary: "Show open transactions and blocked groups.",
     note: "read_committed consumers stop at the first message of the oldest open\n" +
@@ -31,9 +31,9 @@ export function transactionsCommand(parts: ShellParts): Command {
   }).option("--json", "print JSON with more details")
     .clientAction(async (client, { json }: JsonFlag) => {
       const list = await client.http<TransactionList>("GET /v1/transactions");
-      printTable(parts, list, { json, table: transactionsTable });
+      printTable(deps, list, { json, table: transactionsTable });
     })
-    .addCommand(abortCommand(parts));
+    .addCommand(abortCommand(deps));
 }
 
 function transactionsTable({ transactions }: TransactionList): string[] {
@@ -54,8 +54,8 @@ function transactionsTable({ transactions }: TransactionList): string[] {
   return alignedTable(head, rows, { right: counts });
 }
 
-function abortCommand(parts: ShellParts): Command {
-  return shellCommand(parts, {
+function abortCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "abort",
     summary: "Abort an open transaction.",
     note: "read_committed consumers skip its messages, and its producer is fenced.\n" +
@@ -68,14 +68,14 @@ function abortCommand(parts: ShellParts): Command {
       const found = transactions.find(({ id, producerId }) => [id, producerId].includes(name));
       if (found === undefined) {
         throw new FailureError(
-          `${printableText(name)} has no open transaction. See ${parts.prefix}transactions`,
+          `${printableText(name)} has no open transaction. See ${deps.prefix}transactions`,
         );
       }
       const age = counted(Math.round(found.openMs / 1000), "second");
       const owner = printableText(found.id ?? found.producerId);
       const question = `Abort the transaction of ${owner}, which has been open for ${age}?`;
-      await requireConfirmation(parts, { question, cancelMessage: "Nothing was aborted.", yes });
+      await requireConfirmation(deps, { question, cancelMessage: "Nothing was aborted.", yes });
       await client.http(`DELETE /v1/transactions/${found.producerId}`);
-      printOk(parts.output);
+      printOk(deps.output);
     });
 }

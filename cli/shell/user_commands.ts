@@ -17,7 +17,7 @@ import {
   requireConfirmation,
   type ShellCommand,
   shellCommand,
-  type ShellParts,
+  type ShellDeps,
   unknownCommandError,
   type YesFlag,
 } from "./parts.ts";
@@ -54,11 +54,11 @@ interface QuotaFlags {
 }
 
 /** Creates the commands, in the order in which the help lists them. */
-export function userCommands(parts: ShellParts): Command[] {
+export function userCommands(parts: ShellDeps): Command[] {
   return [usersCommand(parts), aclsCommand(parts, "grant"), aclsCommand(parts, "revoke")];
 }
 
-function usersCommand(parts: ShellParts): Command {
+function usersCommand(parts: ShellDeps): Command {
   const users = shellCommand(parts, {
     name: "users",
     summary: "List, add and remove users.",
@@ -125,7 +125,7 @@ function limitsOf(quota: Quota): string {
   return limits.join(", ") || NONE;
 }
 
-function addCommand(parts: ShellParts): Command {
+function addCommand(parts: ShellDeps): Command {
   return withPassword(shellCommand(parts, {
     name: "add",
     summary: "Add a user. A new user has no ACLs.",
@@ -159,14 +159,14 @@ function addCommand(parts: ShellParts): Command {
 }
 
 /** Returns the `grant` command with `--data-dir`. Until a superuser exists, only the owner token can grant ACLs. */
-function ownerGrant({ prefix }: ShellParts): string {
+function ownerGrant({ prefix }: ShellDeps): string {
   return `${prefix === "" ? "" : `${prefix}--data-dir <path> `}grant`;
 }
 
 /** Returns the warning that the first user revokes the access of unauthenticated clients. */
 function firstUserWarning(
   name: string,
-  { users, parts }: { users: readonly User[]; parts: ShellParts },
+  { users, parts }: { users: readonly User[]; parts: ShellDeps },
 ): string {
   const left = aclsByResource(users.find((user) => user.name === ANONYMOUS)?.acls ?? []);
   const grant = `${ownerGrant(parts)} ${ANONYMOUS}`;
@@ -177,7 +177,7 @@ function firstUserWarning(
       : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`);
 }
 
-function removeCommand(parts: ShellParts): Command {
+function removeCommand(parts: ShellDeps): Command {
   return shellCommand(parts, {
     name: "remove",
     summary: "Remove a user and its ACLs, and close its sessions.",
@@ -192,7 +192,7 @@ function removeCommand(parts: ShellParts): Command {
     });
 }
 
-function passwordCommand(parts: ShellParts): Command {
+function passwordCommand(parts: ShellDeps): Command {
   return withPassword(shellCommand(parts, {
     name: "password",
     summary: "Change a user's password, and close its sessions.",
@@ -206,7 +206,7 @@ function passwordCommand(parts: ShellParts): Command {
   });
 }
 
-function quotaCommand(parts: ShellParts): Command {
+function quotaCommand(parts: ShellDeps): Command {
   const limit = (text: string): Limit => text === NO_LIMIT ? text : positiveInteger(text);
   const changed = (before: number | null, flag: Limit | undefined) =>
     flag === NO_LIMIT ? null : flag ?? before;
@@ -243,7 +243,7 @@ function quotaCommand(parts: ShellParts): Command {
     });
 }
 
-function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
+function aclsCommand(parts: ShellDeps, name: "grant" | "revoke"): Command {
   const isGrant = name === "grant";
   return shellCommand(parts, {
     name,
@@ -314,7 +314,7 @@ function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
 }
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
-function warnIfLastSuperuser(left: readonly User[], { warn }: ShellParts): void {
+function warnIfLastSuperuser(left: readonly User[], { warn }: ShellDeps): void {
   if (left.some(({ canLogIn, acls }) => canLogIn && acls.some(isSuperuserAcl))) {
     return;
   }
@@ -325,7 +325,7 @@ function warnIfLastSuperuser(left: readonly User[], { warn }: ShellParts): void 
 }
 
 /** Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed. @throws {FailureError} */
-function requireAcls(acls: readonly AclBinding[], user: User, parts: ShellParts): void {
+function requireAcls(acls: readonly AclBinding[], user: User, parts: ShellDeps): void {
   const textOf = (acl: AclBinding) => aclsByResource([acl])[0]!;
   const grantedAcls = user.acls.map(textOf);
   const missing = acls.map(textOf).filter((text) => !grantedAcls.includes(text));
@@ -364,7 +364,7 @@ function withPassword(command: ShellCommand): ShellCommand {
 async function newPassword(
   name: string,
   { file }: PasswordFlags,
-  { promptSecret, standardInput }: ShellParts,
+  { promptSecret, standardInput }: ShellDeps,
 ): Promise<string> {
   if (file !== undefined) return await firstLineOf(await openFile(file), file);
   if (promptSecret !== null) {

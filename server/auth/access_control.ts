@@ -36,7 +36,7 @@ import { unknownUserCredential } from "./scram.ts";
 import { SessionTokens } from "./session_tokens.ts";
 
 /** Dependencies of {@link AccessControl}. */
-export interface AccessControlParts {
+export interface AccessControlDeps {
   /** Records each change that a client makes (audit_log.ts). */
   readonly auditLog?: AuditLog | undefined;
   /** Returns the current broker. Called for each request, because the broker is replaced at startup and shutdown. */
@@ -68,7 +68,7 @@ interface Owner {
 
 /** Owns the node's callers and verifies credentials. The client listener calls {@link open} for each connection. */
 export class AccessControl {
-  readonly #parts: AccessControlParts;
+  readonly #deps: AccessControlDeps;
   readonly #owners: readonly Owner[];
   readonly tokens: SessionTokens;
   readonly #anonymous: AnonymousCaller;
@@ -77,9 +77,9 @@ export class AccessControl {
   /** Created on first use, so that a node without users draws no random numbers for its key. */
   #checks: PasswordChecks | null = null;
 
-  constructor(parts: AccessControlParts) {
-    this.#parts = parts;
-    const { localToken, passwords, users } = parts;
+  constructor(deps: AccessControlDeps) {
+    this.#deps = deps;
+    const { localToken, passwords, users } = deps;
     const local = new Passwords(localToken === undefined ? [] : [localToken]);
     this.#owners = [
       { caller: new OwnerCaller(CLUSTER_OWNER), passwords },
@@ -90,7 +90,7 @@ export class AccessControl {
       secret: () => users().secret,
     });
     this.#anonymous = new AnonymousCaller({
-      ...parts,
+      ...deps,
       isOpen: () => this.isOpen,
       isOpenUnknown: () => this.#isOpenUnknown,
     });
@@ -98,14 +98,14 @@ export class AccessControl {
 
   /** Whether authentication is disabled because the cluster has no users and no password. All clients have full access. */
   get isOpen(): boolean {
-    const { areUsersKnown, mayHaveUsers, passwords, users } = this.#parts;
+    const { areUsersKnown, mayHaveUsers, passwords, users } = this.#deps;
     return !passwords.areNeeded && users().byName.size === 0 &&
       (mayHaveUsers() === false || areUsersKnown());
   }
 
   /** Whether this node cannot determine yet if the cluster {@link isOpen}. */
   get #isOpenUnknown(): boolean {
-    const { areUsersKnown, mayHaveUsers, passwords, users } = this.#parts;
+    const { areUsersKnown, mayHaveUsers, passwords, users } = this.#deps;
     return !passwords.areNeeded && users().byName.size === 0 && mayHaveUsers() === null &&
       !areUsersKnown();
   }
@@ -121,7 +121,7 @@ export class AccessControl {
     onLogIn: () => void = () => {},
     forwardedFor: string | null = null,
   ): Access {
-    const { isProxy } = this.#parts;
+    const { isProxy } = this.#deps;
     const client = {
       remote: forwardedFor === null || !isProxy
         ? remote
@@ -130,7 +130,7 @@ export class AccessControl {
     // The address of a client behind an untrusted proxy is unknown, so the client doesn't count as local.
     const isKnown = forwardedFor === null || client.remote !== remote;
     return new ClientAccess({
-      ...this.#parts,
+      ...this.#deps,
       client,
       onLogIn,
       isLocal: isKnown && isOnThisHost(client),
@@ -167,7 +167,7 @@ export class AccessControl {
    * because their scope must not change when the first user is created.
    */
   keyScopeOf(name: string): string {
-    const { byName, secret } = this.#parts.users();
+    const { byName, secret } = this.#deps.users();
     return byName.has(name) ? `${name} ${secret.toHex()}` : name;
   }
 
@@ -202,14 +202,14 @@ export class AccessControl {
     const user = this.findUser(name);
     // Check a dummy credential for an unknown user, so that timing doesn't reveal which users exist.
     const credential = user?.credentials[0] ?? this.#dummyCredential(name, "SCRAM-SHA-256");
-    this.#checks ??= new PasswordChecks({ random: this.#parts.random });
+    this.#checks ??= new PasswordChecks({ random: this.#deps.random });
     const isValid = await this.#checks.check({ credential, password, host: networkOf(client) });
     return isValid && user !== undefined ? this.callerOf(user) : null;
   }
 
   /** @throws {UnavailableError} if this node's user table may be stale. */
   findUser(name: string): UserInfo | undefined {
-    if (this.#parts.areUsersKnown()) return this.#parts.users().byName.get(name);
+    if (this.#deps.areUsersKnown()) return this.#deps.users().byName.get(name);
     throw new UnavailableError("user metadata is not loaded yet: retry on another node");
   }
 
@@ -224,7 +224,7 @@ export class AccessControl {
   }
 
   #dummyCredential(name: string, mechanism: ScramMechanism): ScramCredential {
-    return unknownUserCredential(name, { mechanism, secret: this.#parts.users().secret });
+    return unknownUserCredential(name, { mechanism, secret: this.#deps.users().secret });
   }
 
   /** Returns the caller for an authenticated user, or `null` if the password changed during authentication. */
@@ -232,7 +232,7 @@ export class AccessControl {
     if (this.findUser(name)?.version !== version) return null;
     const cached = this.#callers.get(name);
     if (cached?.version === version) return cached;
-    const caller = new UserCaller({ name, version }, this.#parts);
+    const caller = new UserCaller({ name, version }, this.#deps);
     this.#callers.set(name, caller);
     return caller;
   }

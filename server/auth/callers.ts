@@ -129,7 +129,7 @@ export function grantedAclsOf(users: UserTable, name: string): UserAcls {
 }
 
 /** Dependencies of {@link AnonymousCaller}. */
-export interface AnonymousCallerParts {
+export interface AnonymousCallerDeps {
   readonly users: () => UserTable;
   readonly areUsersKnown: () => boolean;
   /** Whether authentication is disabled because the cluster has no users and no password. */
@@ -141,7 +141,7 @@ export interface AnonymousCallerParts {
 /** The caller for all unauthenticated clients. */
 export class AnonymousCaller extends BrokerCaller {
   readonly name = ANONYMOUS;
-  readonly #parts: AnonymousCallerParts;
+  readonly #parts: AnonymousCallerDeps;
   /** A broker that fails every call with a retriable error. */
   readonly #unavailableBroker: Broker = new OwnerCaller(ANONYMOUS).view(
     unavailableBroker(
@@ -149,7 +149,7 @@ export class AnonymousCaller extends BrokerCaller {
     ),
   );
 
-  constructor(parts: AnonymousCallerParts) {
+  constructor(parts: AnonymousCallerDeps) {
     super();
     this.#parts = parts;
   }

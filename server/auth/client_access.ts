@@ -16,7 +16,7 @@ import {
 import type { UserInfo } from "../metadata/mod.ts";
 import { LOCAL_OWNER, type ScramExchange } from "./access.ts";
 import { auditedBroker } from "./audit_log.ts";
-import type { AccessControl, AccessControlParts } from "./access_control.ts";
+import type { AccessControl, AccessControlDeps } from "./access_control.ts";
 import type { BrokerCaller } from "./callers.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ScramError, ScramServer } from "./scram.ts";
@@ -27,8 +27,8 @@ const AUTHENTICATION_DISABLED =
   "connect without credentials, or create a user first";
 
 /** Dependencies of {@link ClientAccess}. */
-export interface ClientAccessParts
-  extends Pick<AccessControlParts, "auditLog" | "broker" | "loginThrottle" | "random"> {
+export interface ClientAccessDeps
+  extends Pick<AccessControlDeps, "auditLog" | "broker" | "loginThrottle" | "random"> {
   /** The caller before authentication. */
   readonly caller: BrokerCaller;
   readonly client: Pick<Connection, "remote">;
@@ -43,18 +43,18 @@ export type Access = Pick<ClientAccess, keyof ClientAccess>;
 
 /** Holds the principal of one connection (for HTTP, of one request). Sessions get their broker from it. */
 export class ClientAccess {
-  readonly #parts: ClientAccessParts;
+  readonly #deps: ClientAccessDeps;
   #caller: BrokerCaller;
   #last: { readonly view: Broker; readonly audited: Broker } | null = null;
 
-  constructor(parts: ClientAccessParts) {
-    this.#parts = parts;
-    this.#caller = parts.caller;
+  constructor(deps: ClientAccessDeps) {
+    this.#deps = deps;
+    this.#caller = deps.caller;
   }
 
   /** The authenticated user, or `null`. It reverts to `null` if the user is deleted or the password changes. */
   get user(): string | null {
-    return this.#caller === this.#parts.caller || this.mustLogIn ? null : this.#caller.name;
+    return this.#caller === this.#deps.caller || this.mustLogIn ? null : this.#caller.name;
   }
 
   /** The client's effective ACLs. `alter` on the cluster implies all others. */
@@ -73,7 +73,7 @@ export class ClientAccess {
    * @throws {ForbiddenError | UnauthenticatedError}
    */
   must(operation: Operation, resource: Resource, name: string): void {
-    new Authorizer(this.#parts.broker(), this.#caller).must(operation, resource, name);
+    new Authorizer(this.#deps.broker(), this.#caller).must(operation, resource, name);
   }
 
   /**
@@ -81,7 +81,7 @@ export class ClientAccess {
    * can choose its producer id, could take the id that another user's key hashes to.
    */
   get keyScope(): string {
-    return this.#parts.control.keyScopeOf(this.#caller.name);
+    return this.#deps.control.keyScopeOf(this.#caller.name);
   }
 
   /**
@@ -94,7 +94,7 @@ export class ClientAccess {
 
   /** Returns the broker with this user's ACLs. Call it for each request: startup and shutdown replace the broker. */
   broker(): Broker {
-    const { auditLog: log, broker, client } = this.#parts;
+    const { auditLog: log, broker, client } = this.#deps;
     const view = this.#caller.view(broker());
     if (log === undefined) return view;
     if (this.#last?.view !== view) {
@@ -121,7 +121,7 @@ export class ClientAccess {
    * username and password separated by a space.
    */
   async logInWith(secret: Uint8Array): Promise<void> {
-    const { auditLog, client, control } = this.#parts;
+    const { auditLog, client, control } = this.#deps;
     const owner = this.#unlessRemoteOwner(control.ownerWith(secret));
     // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins by other programs on
     // the same host would delay the operator.
@@ -143,7 +143,7 @@ export class ClientAccess {
    * @throws {UnauthenticatedError} if the password has changed since.
    */
   issueToken(password: Uint8Array, endMs: number): Promise<string> {
-    return this.#parts.control.tokens.issue(this.#caller.name, { endMs, password });
+    return this.#deps.control.tokens.issue(this.#caller.name, { endMs, password });
   }
 
   /**
@@ -152,13 +152,13 @@ export class ClientAccess {
    * @throws {UnavailableError} as {@link logIn} does.
    */
   async resume(token: string, nowMs: number): Promise<void> {
-    const caller = this.#unlessRemoteOwner(await this.#parts.control.callerWithToken(token, nowMs));
+    const caller = this.#unlessRemoteOwner(await this.#deps.control.callerWithToken(token, nowMs));
     if (caller !== null) this.#setCaller(caller);
   }
 
   /** Starts a SCRAM exchange. */
   startScram(mechanism: ScramMechanism): ScramExchange {
-    const { control, random } = this.#parts;
+    const { control, random } = this.#deps;
     let user: UserInfo | undefined;
     const server = new ScramServer({
       mechanism,
@@ -185,14 +185,14 @@ export class ClientAccess {
   }
 
   async #callerWith(name: string, password: Uint8Array): Promise<BrokerCaller | null> {
-    const { client, control } = this.#parts;
+    const { client, control } = this.#deps;
     if (name === "") return this.#unlessRemoteOwner(control.ownerWith(password));
     return await control.userWith(name, password, client);
   }
 
   /** ⛔ Accept the owner token only from the node's host, because every copy of the data directory contains it. */
   #unlessRemoteOwner(caller: BrokerCaller | null): BrokerCaller | null {
-    return caller?.name === LOCAL_OWNER && !this.#parts.isLocal ? null : caller;
+    return caller?.name === LOCAL_OWNER && !this.#deps.isLocal ? null : caller;
   }
 
   /**
@@ -203,7 +203,7 @@ export class ClientAccess {
     name: string,
     check: () => BrokerCaller | null | Promise<BrokerCaller | null>,
   ): Promise<void> {
-    const { auditLog, client, control, loginThrottle } = this.#parts;
+    const { auditLog, client, control, loginThrottle } = this.#deps;
     await loginThrottle.delay(client, name);
     const caller = await Promise.try(check).catch((error) => {
       if (error instanceof ScramError) return null;
@@ -226,7 +226,7 @@ export class ClientAccess {
     const before = this.#caller;
     this.#caller = caller;
     try {
-      this.#parts.onLogIn();
+      this.#deps.onLogIn();
     } catch (error) {
       this.#caller = before;
       throw error;

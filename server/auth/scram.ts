@@ -112,7 +112,7 @@ export function keyedHash(key: Uint8Array, owner: Uint8Array, password: Uint8Arr
 }
 
 /** Dependencies of {@link ScramServer}. */
-export interface ScramServerParts {
+export interface ScramServerDeps {
   readonly mechanism: ScramMechanism;
   /** The server's half of the nonce: random printable ASCII without commas. */
   readonly nonce: string;
@@ -122,12 +122,12 @@ export interface ScramServerParts {
 
 /** The server side of one exchange. Pass each client message to {@link next} until {@link isDone}. */
 export class ScramServer {
-  readonly #parts: ScramServerParts;
+  readonly #deps: ScramServerDeps;
   #first: FirstMessages | null = null;
   #isDone = false;
 
-  constructor(parts: ScramServerParts) {
-    this.#parts = parts;
+  constructor(deps: ScramServerDeps) {
+    this.#deps = deps;
   }
 
   /** The username that the client sent, or `null` before its first message. Unverified until {@link isDone}. */
@@ -148,8 +148,8 @@ export class ScramServer {
 
   #begin(clientFirst: string): string {
     const { bare, clientNonce, header, user } = parseFirst(clientFirst);
-    const credential = this.#parts.find(user);
-    const nonce = clientNonce + this.#parts.nonce;
+    const credential = this.#deps.find(user);
+    const nonce = clientNonce + this.#deps.nonce;
     const serverFirst = `r=${nonce},s=${credential.salt.toBase64()},i=${credential.iterations}`;
     const authPrefix = `${bare},${serverFirst}`;
     this.#first = { user, credential, header, clientNonce, nonce, authPrefix };

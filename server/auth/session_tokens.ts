@@ -20,7 +20,7 @@ import { clientKeyOf, isProof, proofOf } from "./scram.ts";
 const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
 const TOKEN = /^(\d{1,12})\.([\w-]{1,200})\.([\w-]{1,100})$/;
 /** Dependencies of {@link SessionTokens}. */
-export interface SessionTokensParts {
+export interface SessionTokensDeps {
   /** Returns the user's current credentials, or none if the user doesn't exist. */
   readonly credentialsOf: (name: string) => Promise<readonly ScramCredential[]>;
   /** Returns a secret that only the nodes have. */
@@ -29,10 +29,10 @@ export interface SessionTokensParts {
 
 /** Issues and verifies session tokens for `AccessControl`. */
 export class SessionTokens {
-  readonly #parts: SessionTokensParts;
+  readonly #deps: SessionTokensDeps;
 
-  constructor(parts: SessionTokensParts) {
-    this.#parts = parts;
+  constructor(deps: SessionTokensDeps) {
+    this.#deps = deps;
   }
 
   /** Issues a token. @throws {UnauthenticatedError} if the password doesn't match. */
@@ -42,7 +42,7 @@ export class SessionTokens {
   ): Promise<string> {
     const encodedName = new TextEncoder().encode(name).toBase64(BASE64_URL);
     const payload = `${Math.floor(endMs / 1000)}.${encodedName}`;
-    for (const credential of await this.#parts.credentialsOf(name)) {
+    for (const credential of await this.#deps.credentialsOf(name)) {
       const clientKey = await clientKeyOf(credential, password);
       const proof = proofOf(credential, clientKey, this.#messageToSign(payload));
       if (!isProof(credential, proof, this.#messageToSign(payload))) continue;
@@ -58,13 +58,13 @@ export class SessionTokens {
     const name = new TextDecoder().decode(bytesOf(encodedName!));
     const proof = bytesOf(encodedProof);
     const message = this.#messageToSign(`${end}.${encodedName}`);
-    const credentials = await this.#parts.credentialsOf(name);
+    const credentials = await this.#deps.credentialsOf(name);
     return credentials.some((credential) => isProof(credential, proof, message)) ? name : null;
   }
 
   /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */
   #messageToSign(payload: string): string {
-    return `session ${payload} ${this.#parts.secret().toBase64()}`;
+    return `session ${payload} ${this.#deps.secret().toBase64()}`;
   }
 }
 

@@ -4,8 +4,8 @@ import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { groupsFeature } from "../features/groups/feature.ts";
 import type { Features } from "../features/mod.ts";
-import { type BrokerParts, type ClusterBroker, createClusterBroker } from "./cluster_broker.ts";
-import { IsolationDetector, type IsolationDetectorParts } from "./isolation_detector.ts";
+import { type BrokerDeps, type ClusterBroker, createClusterBroker } from "./cluster_broker.ts";
+import { IsolationDetector, type IsolationDetectorDeps } from "./isolation_detector.ts";
 import {
   InvalidSettingError,
   MemoryBudget,
@@ -70,13 +70,13 @@ class StaleNode {
       numPartitions: autoCreatePartitions || 1,
       isAutoCreateForText,
     };
-    const node = fake<IsolationDetectorParts>({
+    const node = fake<IsolationDetectorDeps>({
       metadata,
       random: new SeededRandom("behind"),
       isLive: (node: number) => this.liveNodes.includes(node),
       raft: { status: { config: { voters: this.voters } } },
     });
-    const parts = fake<BrokerParts>({
+    const deps = fake<BrokerDeps>({
       ...node,
       config,
       clock: this.clock,
@@ -116,8 +116,8 @@ class StaleNode {
         },
       },
     });
-    const features = fake<Features>({ groups: groupsFeature(parts) });
-    this.broker = createClusterBroker({ ...parts, features });
+    const features = fake<Features>({ groups: groupsFeature(deps) });
+    this.broker = createClusterBroker({ ...deps, features });
   }
 
   #learn(): void {

@@ -9,7 +9,7 @@ import type { Random } from "../../world/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 
 /** Dependencies of {@link IsolationDetector}. */
-export interface IsolationDetectorParts {
+export interface IsolationDetectorDeps {
   readonly raft: Pick<RaftNode, "status">;
   readonly metadata: { readonly state: Pick<MetadataState, "nodes"> };
   readonly random: Random;
@@ -19,15 +19,15 @@ export interface IsolationDetectorParts {
 
 /** Detects that the node is isolated. The broker and the group coordinator consult it. */
 export class IsolationDetector {
-  readonly #parts: IsolationDetectorParts;
+  readonly #deps: IsolationDetectorDeps;
 
-  constructor(parts: IsolationDetectorParts) {
-    this.#parts = parts;
+  constructor(deps: IsolationDetectorDeps) {
+    this.#deps = deps;
   }
 
   /** Whether this node reaches fewer than half of the voters, so that the other voters may form a majority. */
   get isNetworkIsolated(): boolean {
-    const { isLive, raft } = this.#parts;
+    const { isLive, raft } = this.#deps;
     const { voters } = raft.status.config;
     const reachable = voters.filter(isLive).length;
     return reachable === 0 || 2 * reachable < voters.length;
@@ -49,12 +49,12 @@ export class IsolationDetector {
    * unreachable nodes can have. This node would reject such requests, and some clients exit on that error.
    */
   get assumedCoordinator(): number | null {
-    return this.#anyNode((id) => !this.#parts.isLive(id));
+    return this.#anyNode((id) => !this.#deps.isLive(id));
   }
 
   #anyNode(isWanted: (id: number) => boolean): number | null {
     if (!this.isNetworkIsolated) return null;
-    const { metadata, random } = this.#parts;
+    const { metadata, random } = this.#deps;
     const ids = [...metadata.state.nodes.keys()].filter(isWanted);
     return ids[random.nextU32() % ids.length] ?? null;
   }

@@ -9,7 +9,7 @@ import { PartitionNeededError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
 
 /** Dependencies of {@link TopicPartitions}. */
-export interface PartitionChooserParts {
+export interface PartitionChooserDeps {
   nodeId: number;
   metadata: { readonly state: MetadataState };
   /** Refreshes metadata. @throws {UnavailableError} without a majority. */
@@ -20,15 +20,15 @@ export interface PartitionChooserParts {
 
 /** Resolves names for the protocol sessions. It returns canonical partition names (`partitionName()`). */
 export class TopicPartitions {
-  readonly #parts: PartitionChooserParts;
+  readonly #deps: PartitionChooserDeps;
 
-  constructor(parts: PartitionChooserParts) {
-    this.#parts = parts;
+  constructor(deps: PartitionChooserDeps) {
+    this.#deps = deps;
   }
 
   /** Whether local metadata has the partition or topic. Local metadata may be stale. */
   isKnown(name: string): boolean {
-    return this.#parts.metadata.state.partitions.has(name);
+    return this.#deps.metadata.state.partitions.has(name);
   }
 
   /**
@@ -39,7 +39,7 @@ export class TopicPartitions {
   async allOf(name: string): Promise<readonly string[]> {
     if (!isTopic(name)) return [canonicalName(name)];
     if (this.#topic(name) === undefined) {
-      await this.#parts.refresh(`topic ${name} is not in local metadata`);
+      await this.#deps.refresh(`topic ${name} is not in local metadata`);
     }
     const partitions = this.#topic(name)?.partitions ?? [];
     return partitions.length < 2 ? [name] : partitions.map((partition) => partition.name);
@@ -64,12 +64,12 @@ export class TopicPartitions {
   forConnection(name: string, connection: number): string {
     // Reuse the string from metadata. Its hash is cached, which speeds up lookups in maps keyed by partition.
     if (!isTopic(name)) {
-      return this.#parts.metadata.state.partitions.get(name)?.name ?? canonicalName(name);
+      return this.#deps.metadata.state.partitions.get(name)?.name ?? canonicalName(name);
     }
     // An unknown topic is resolved later, by the append.
     const partitions = this.#topic(name)?.partitions ?? [];
     if (partitions.length < 2) return name;
-    return partitions[(this.#parts.nodeId + connection) % partitions.length]!.name;
+    return partitions[(this.#deps.nodeId + connection) % partitions.length]!.name;
   }
 
   /** Returns the named partition, or the partition of the key. Creates the topic if auto-creation is enabled. */
@@ -79,7 +79,7 @@ export class TopicPartitions {
   ): Promise<string> {
     let names = await this.allOf(name);
     if (isTopic(name) && this.#topic(name) === undefined) {
-      await this.#parts.maybeCreate(name, owner);
+      await this.#deps.maybeCreate(name, owner);
       names = await this.allOf(name);
     }
     if (key === null) return this.forConnection(name, connection);
@@ -87,7 +87,7 @@ export class TopicPartitions {
   }
 
   #topic(topic: string): TopicInfo | undefined {
-    return this.#parts.metadata.state.topics.get(topic);
+    return this.#deps.metadata.state.topics.get(topic);
   }
 }
 

@@ -60,7 +60,7 @@ export interface TopicReplication {
   readonly inProgress: readonly PartitionReassignment[];
 }
 
-type ReassignmentParts = Pick<NodeContext, "clock" | "isUsable" | "metadata">;
+type ReassignmentDeps = Pick<NodeContext, "clock" | "isUsable" | "metadata">;
 
 /**
  * Starts a reassignment, and resolves when the target is committed. Segments move in the background.
@@ -69,7 +69,7 @@ type ReassignmentParts = Pick<NodeContext, "clock" | "isUsable" | "metadata">;
  * @throws {RejectedError} if another client has concurrently reassigned or deleted the topic.
  */
 export async function startReassignment(
-  { metadata }: ReassignmentParts,
+  { metadata }: ReassignmentDeps,
   name: string,
   target: ReassignmentTarget,
 ): Promise<void> {
@@ -95,10 +95,10 @@ export async function startReassignment(
 
 /** Reports the named topics, skipping unknown ones. `null` selects all topics that were ever reassigned. */
 export async function listReassignments(
-  parts: ReassignmentParts,
+  deps: ReassignmentDeps,
   names: readonly string[] | null,
 ): Promise<readonly TopicReplication[]> {
-  const { clock, metadata } = parts;
+  const { clock, metadata } = deps;
   // Tools poll right after their change, possibly on another node. Stale metadata would report completion.
   await metadata.refresh();
   const topics = names === null
@@ -108,9 +108,9 @@ export async function listReassignments(
   for (const { name, partitions, reassignments, replicationFactor } of topics) {
     const inProgress: PartitionReassignment[] = [];
     let assignedPartitions = 0;
-    await clock.turns.forEach(partitions, (partition) => {
+    await clock.scheduler.forEach(partitions, (partition) => {
       if (partition.assigned !== undefined) assignedPartitions++;
-      const progress = reassignments > 0 ? progressOf(parts, partition) : null;
+      const progress = reassignments > 0 ? progressOf(deps, partition) : null;
       if (progress !== null) inProgress.push(progress);
     });
     const topic = name === INTERNAL_OFFSETS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
@@ -181,7 +181,7 @@ function validateAssignments(
 
 /** Returns `null` if the partition is at its target. A replica that stands in for a down node counts as on target. */
 function progressOf(
-  { isUsable, metadata: { state } }: ReassignmentParts,
+  { isUsable, metadata: { state } }: ReassignmentDeps,
   partition: PartitionInfo,
 ): PartitionReassignment | null {
   const { assigned, index, segments, topic: { replicationFactor } } = partition;

@@ -67,7 +67,7 @@ const COMPACTED_PARTITIONS_WARNING =
   "may send their tombstones to other partitions: delete such keys over HTTP";
 
 /** Dependencies of {@link TopicAdmin}. */
-export interface TopicAdminParts {
+export interface TopicAdminDeps {
   clock: Clock;
   logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
@@ -98,14 +98,14 @@ export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
 
 /** Validates topic changes and proposes them. The broker and topic imports call it. */
 export class TopicAdmin {
-  readonly #parts: TopicAdminParts;
+  readonly #deps: TopicAdminDeps;
   /** Earliest time for the next large command. See {@link MS_PER_PARTITION}. */
   #busyUntilMs = -Infinity;
   /** Number of partitions in this node's proposals that are not applied yet. */
   #proposed = 0;
 
-  constructor(parts: TopicAdminParts) {
-    this.#parts = parts;
+  constructor(deps: TopicAdminDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -151,7 +151,7 @@ export class TopicAdmin {
     const command = this.creation(topic, {
       assigned,
       owner,
-      partitions: partitions ?? this.#parts.defaults.get("numPartitions"),
+      partitions: partitions ?? this.#deps.defaults.get("numPartitions"),
       settings,
     });
     if (validateOnly) {
@@ -175,7 +175,7 @@ export class TopicAdmin {
   ): Promise<TopicInfo | undefined> {
     if (isInternal(topic)) return undefined;
     const existing = this.#findLocally(topic) ?? await this.#refreshAndFind(topic);
-    const { defaults } = this.#parts;
+    const { defaults } = this.#deps;
     if (existing !== undefined || !create || !defaults.get("autoCreateTopics")) return existing;
     const partitions = defaults.get("numPartitions");
     await this.#proposeCreation(this.creation(topic, { owner, partitions, settings: {} }));
@@ -213,7 +213,7 @@ export class TopicAdmin {
 
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
   async delete(topic: string, topicId: string | null): Promise<void> {
-    const { metadata, topicIds } = this.#parts;
+    const { metadata, topicIds } = this.#deps;
     const existing = await this.#refreshAndFind(topic);
     if (existing === undefined || isInternal(topic)) return;
     if (topicId !== null && topicIds.of(existing) !== topicId) return;
@@ -222,7 +222,7 @@ export class TopicAdmin {
 
   /** Advances the log start offset to exactly `offset`, and returns the resulting log start offset. */
   async deleteRecords(name: string, offset: number): Promise<number> {
-    const { endOf, metadata } = this.#parts;
+    const { endOf, metadata } = this.#deps;
     await metadata.refresh();
     const partition = metadata.state.partitions.get(name);
     if (partition === undefined || isInternal(name)) throw new UnknownTopicError(name);
@@ -254,7 +254,7 @@ export class TopicAdmin {
    * then have fewer replicas until more nodes join.
    */
   #requireEnoughNodes(replicas: number): void {
-    const nodes = this.#parts.metadata.state.nodes.size;
+    const nodes = this.#deps.metadata.state.nodes.size;
     if (replicas <= Math.max(1, nodes)) return;
     throw new InvalidReplicationFactorError(
       `replication factor ${replicas} exceeds the number of nodes (${nodes}): ` +
@@ -263,11 +263,11 @@ export class TopicAdmin {
   }
 
   #findLocally(topic: string): TopicInfo | undefined {
-    return this.#parts.metadata.state.topics.get(topic);
+    return this.#deps.metadata.state.topics.get(topic);
   }
 
   async #refreshAndFind(topic: string): Promise<TopicInfo | undefined> {
-    await this.#parts.metadata.refresh();
+    await this.#deps.metadata.refresh();
     return this.#findLocally(topic);
   }
 
@@ -288,7 +288,7 @@ export class TopicAdmin {
     topic: Pick<TopicInfo, "name" | "owner">,
     partitions: number,
   ): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (partitions >= MANY_PARTITIONS) {
       while (clock.nowMs() < this.#busyUntilMs) {
         await sleep(clock, Math.ceil(this.#busyUntilMs - clock.nowMs()));
@@ -299,7 +299,7 @@ export class TopicAdmin {
     this.#requireMemory(topic, partitions);
     this.#proposed += partitions;
     try {
-      await this.#parts.metadata.propose(command).finally(() => this.#proposed -= partitions);
+      await this.#deps.metadata.propose(command).finally(() => this.#proposed -= partitions);
     } catch (error) {
       // Another client may have used up the capacity.
       if (error instanceof RejectedError) this.#requireCapacity(topic, partitions);
@@ -312,7 +312,7 @@ export class TopicAdmin {
    * smaller budget has a lower limit.
    */
   #requireMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
-    const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#parts;
+    const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#deps;
     const max = partitionsMaxForMemory(memoryBytes);
     const queuesProblem = queues.problemWithPartitions(name, count, max);
     if (queuesProblem !== null) throw new ShareFullError(queuesProblem);
@@ -328,7 +328,7 @@ export class TopicAdmin {
   }
 
   #requireCapacity(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
-    const problem = this.#parts.metadata.state.shareProblem(topic, partitions);
+    const problem = this.#deps.metadata.state.shareProblem(topic, partitions);
     if (problem !== null) throw new ShareFullError(problem);
     this.#requireMemory(topic, partitions);
   }
@@ -345,7 +345,7 @@ export class TopicAdmin {
       settings: SettingChanges;
     },
   ): CommandOf<"createTopic"> {
-    const { defaults, metadata, placer } = this.#parts;
+    const { defaults, metadata, placer } = this.#deps;
     const replicationFactor = Number(
       settings["replication.factor"] ?? defaults.get("replicationFactor"),
     );
@@ -383,7 +383,7 @@ export class TopicAdmin {
     const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
     validatePartitionCount(count);
     this.#requireCapacity(topic, count - from);
-    const partitions = this.#parts.placer.placeFirst({
+    const partitions = this.#deps.placer.placeFirst({
       assigned: assigned?.slice(from - count),
       name,
       partitions: count - from,
@@ -394,7 +394,7 @@ export class TopicAdmin {
     await this.#proposeWithinLimits(command, topic, count - from);
     if (!isCompacted(topic)) return;
     const fields = { topic: name, from, to: count };
-    this.#parts.logger.log("warn", COMPACTED_PARTITIONS_WARNING, fields);
+    this.#deps.logger.log("warn", COMPACTED_PARTITIONS_WARNING, fields);
   }
 
   async #proposeSettings(
@@ -402,7 +402,7 @@ export class TopicAdmin {
     requested: SettingChanges,
     { validateOnly }: ChangeOptions = {},
   ): Promise<void> {
-    const { metadata } = this.#parts;
+    const { metadata } = this.#deps;
     validateMinInSyncReplicas(requested, metadata.state.replicasFor(topic.replicationFactor));
     const { topicEpoch, name, settings: before } = topic;
     const settings = withSettings(before, requested);

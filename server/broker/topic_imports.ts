@@ -42,7 +42,7 @@ const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 
 /** Dependencies of {@link TopicImports}. */
-export interface TopicImportsParts
+export interface TopicImportsDeps
   extends
     Pick<NodeContext, "clock" | "config" | "crc32c" | "metadata" | "nodeId" | "random" | "store"> {
   readonly admin: Pick<TopicAdmin, "creation">;
@@ -68,13 +68,13 @@ interface Import {
 
 /** Owns the node's imports in progress. The HTTP API drives them. The id of an import is its generation. */
 export class TopicImports {
-  readonly #parts: TopicImportsParts;
+  readonly #parts: TopicImportsDeps;
   readonly #imports: Map<number, Import> = new Map();
   /** Names of the import logs that existed at startup. */
   readonly #found: string[];
   #isStopped = false;
 
-  constructor(parts: TopicImportsParts) {
+  constructor(parts: TopicImportsDeps) {
     this.#parts = parts;
     this.#found = parts.store.list().map(({ name }) => name)
       .filter((name) => (parseSegmentLogName(name)?.generation ?? 0) >= GENERATION_MIN);

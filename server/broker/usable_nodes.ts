@@ -17,7 +17,7 @@ import { majorityOf } from "../../raft/mod.ts";
 const CHECK_MS = 1000;
 
 /** Dependencies of {@link UsableNodes}. */
-export interface UsableNodesParts {
+export interface UsableNodesDeps {
   readonly clock: Pick<Clock, "nowMs">;
   readonly metadata: { readonly state: Pick<MetadataState, "leads" | "partitions"> };
   /** Whether this node has recent contact with `node`. */
@@ -28,23 +28,23 @@ export interface UsableNodesParts {
 
 /** The set of nodes that the broker and the group coordinator advertise to clients. */
 export class UsableNodes {
-  readonly #parts: UsableNodesParts;
+  readonly #deps: UsableNodesDeps;
   /** Unreachable nodes that still lead a partition. They must be alive, or the partition would have failed over. */
   #leading: ReadonlySet<number> = new Set();
   #checkedMs = -Infinity;
 
-  constructor(parts: UsableNodesParts) {
-    this.#parts = parts;
+  constructor(deps: UsableNodesDeps) {
+    this.#deps = deps;
   }
 
   has(node: number): boolean {
-    const { isLive, isLost, metadata } = this.#parts;
+    const { isLive, isLost, metadata } = this.#deps;
     if (isLive(node)) return true;
     return isLost(node) && metadata.state.leads.of(node) > 0 && this.#findLeading().has(node);
   }
 
   #findLeading(): ReadonlySet<number> {
-    const { clock, isLive, metadata } = this.#parts;
+    const { clock, isLive, metadata } = this.#deps;
     if (clock.nowMs() - this.#checkedMs < CHECK_MS) return this.#leading;
     this.#checkedMs = clock.nowMs();
     const leading = new Set<number>();

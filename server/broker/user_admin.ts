@@ -43,30 +43,30 @@ export interface UserChange {
 }
 
 /** Dependencies of {@link UserAdmin}. */
-export interface UserAdminParts {
+export interface UserAdminDeps {
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly random: Random;
 }
 
 /** Validates and proposes changes to users and ACLs. The broker exposes it as `users`. */
 export class UserAdmin {
-  readonly #parts: UserAdminParts;
+  readonly #deps: UserAdminDeps;
 
-  constructor(parts: UserAdminParts) {
-    this.#parts = parts;
+  constructor(deps: UserAdminDeps) {
+    this.#deps = deps;
   }
 
   /** Lists all users, and all other principals that have ACLs. */
   async list(): Promise<readonly UserReport[]> {
-    await this.#parts.metadata.refresh();
-    const { byName, acls } = this.#parts.metadata.state.users;
+    await this.#deps.metadata.refresh();
+    const { byName, acls } = this.#deps.metadata.state.users;
     return [...new Set([...byName.keys(), ...acls.keys()])].sort().map((name) =>
       this.#reportOf(name)
     );
   }
 
   #reportOf(name: string): UserReport {
-    const { byName, acls } = this.#parts.metadata.state.users;
+    const { byName, acls } = this.#deps.metadata.state.users;
     const { credentials = [], quota = NO_QUOTA } = byName.get(name) ?? {};
     return {
       name,
@@ -101,7 +101,7 @@ export class UserAdmin {
 
   /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
-    await this.#parts.metadata.refresh();
+    await this.#deps.metadata.refresh();
     const user = this.#user(name);
     const left = user?.credentials.filter((credential) => credential.mechanism !== mechanism);
     if (user === undefined || left!.length === user.credentials.length) {
@@ -112,8 +112,8 @@ export class UserAdmin {
 
   /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
   async remove(name: string): Promise<void> {
-    await this.#parts.metadata.refresh();
-    const { byName, acls } = this.#parts.metadata.state.users;
+    await this.#deps.metadata.refresh();
+    const { byName, acls } = this.#deps.metadata.state.users;
     const wasThere = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
     const left = byName.has(name) ? undefined : acls.get(name);
@@ -128,7 +128,7 @@ export class UserAdmin {
     name: string,
     { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
   ): Promise<UserReport> {
-    await this.#parts.metadata.propose({ kind: "alterAcls", user: name, add, remove });
+    await this.#deps.metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
   }
 
@@ -143,7 +143,7 @@ export class UserAdmin {
   }
 
   #user(name: string): UserInfo | undefined {
-    return this.#parts.metadata.state.users.byName.get(name);
+    return this.#deps.metadata.state.users.byName.get(name);
   }
 
   /**
@@ -153,7 +153,7 @@ export class UserAdmin {
    */
   async #proposeOnce(command: UserCommand, isDone: () => boolean): Promise<void> {
     try {
-      await this.#parts.metadata.propose(command);
+      await this.#deps.metadata.propose(command);
     } catch (error) {
       if (!(error instanceof RejectedError) || !isDone()) throw error;
     }
@@ -172,7 +172,7 @@ export class UserAdmin {
   }
 
   #randomBytes(count: number): Uint8Array {
-    return Uint8Array.from({ length: count }, () => this.#parts.random.below(256));
+    return Uint8Array.from({ length: count }, () => this.#deps.random.below(256));
   }
 }
 

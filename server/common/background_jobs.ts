@@ -96,14 +96,14 @@ interface History {
 }
 
 /** Dependencies of a job. */
-interface JobParts {
+interface JobDeps {
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** The registry of a node's jobs. The node owns it, and passes it to each component that has background work. */
 export class BackgroundJobs {
-  readonly #parts: JobParts;
+  readonly #deps: JobDeps;
   readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
   readonly metrics: Metrics = [
     // The label is `name`, because Prometheus reserves `job`.
@@ -131,8 +131,8 @@ export class BackgroundJobs {
     }),
   ];
 
-  constructor(parts: JobParts) {
-    this.#parts = parts;
+  constructor(deps: JobDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -144,7 +144,7 @@ export class BackgroundJobs {
     earlier?.job.stop();
     const history = earlier?.history ??
       { successes: 0, failures: 0, lastSuccessMs: null, lastError: null, warnedMs: -Infinity };
-    const job = new BackgroundJob(definition, { ...this.#parts, history });
+    const job = new BackgroundJob(definition, { ...this.#deps, history });
     this.#jobs.set(definition.name, { job, history });
     return job;
   }
@@ -188,16 +188,16 @@ export class BackgroundJob {
   #isStopped = false;
 
   /** Use {@link BackgroundJobs.register}. */
-  constructor(definition: JobDefinition, parts: JobParts & { history: History }) {
+  constructor(definition: JobDefinition, deps: JobDeps & { history: History }) {
     this.#definition = {
       severity: "warning",
       graceMs: GRACE_MS_DEFAULT,
       stalledAfterMs: STALLED_AFTER_MS_DEFAULT,
       ...definition,
     };
-    this.#clock = parts.clock;
-    this.#logger = parts.logger;
-    this.#history = parts.history;
+    this.#clock = deps.clock;
+    this.#logger = deps.logger;
+    this.#history = deps.history;
   }
 
   /** Runs `work` with {@link run} until {@link stop}, waiting `intervalMs` before each attempt. */

@@ -60,8 +60,8 @@ export class GuardedClock implements Clock {
     };
   }
 
-  get turns(): Scheduler {
-    return this.#clock.turns;
+  get scheduler(): Scheduler {
+    return this.#clock.scheduler;
   }
 
   soon(task: () => void): void {

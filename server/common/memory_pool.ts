@@ -151,7 +151,7 @@ export class MemoryPool {
     this.#changed(account);
     signal?.throwIfAborted();
     // Yield first. Callers that arrived together time out together, and each error response takes about 1 ms.
-    await this.#clock.turns.next("request");
+    await this.#clock.scheduler.next("request");
     throw new UnavailableError(
       `failed to allocate ${bytes} bytes of memory within ${timeoutMs} ms: ` +
         "retry later, or increase --memory",

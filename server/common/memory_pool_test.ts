@@ -89,7 +89,7 @@ Deno.test("MemoryPool.reserve() spreads simultaneous timeouts over turns", async
     { length: 100 },
     () => pool.reserve(60, { owner: "b", timeoutMs: 100 }).catch(() => failed++),
   );
-  const other = sleep(clock, 100).then(() => clock.turns.next("short"))
+  const other = sleep(clock, 100).then(() => clock.scheduler.next("short"))
     .then(() => failedAtTurn.push(failed));
   await clock.settle(Promise.all([...waits, other]));
   assert.ok(failedAtTurn[0]! < 100, "another request ran before the last timeout");

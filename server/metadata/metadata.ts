@@ -76,7 +76,7 @@ function isOtherIncarnation(metadata: Metadata, { nodeId, incarnation }: RpcCall
 }
 
 /** Dependencies of {@link Metadata}. */
-export interface MetadataParts {
+export interface MetadataDeps {
   readonly machine: MetadataMachine;
   readonly raft: RaftNode;
   readonly peers: Peers;
@@ -91,7 +91,7 @@ export class Metadata {
   readonly #raft: RaftNode;
   readonly #peers: Peers;
   readonly #clock: Clock;
-  readonly #storageQuotas: MetadataParts["storageQuotas"];
+  readonly #storageQuotas: MetadataDeps["storageQuotas"];
   readonly #waiters: PartitionWaiters;
   #refresh: Promise<void> | null = null;
   #refreshedMs = -Infinity;
@@ -100,13 +100,13 @@ export class Metadata {
   readonly #inFlight: Set<Promise<void>> = new Set();
   #isStopped = false;
 
-  constructor(parts: MetadataParts) {
-    this.#storageQuotas = parts.storageQuotas;
-    this.#machine = parts.machine;
-    this.#raft = parts.raft;
-    this.#peers = parts.peers;
-    this.#clock = parts.clock;
-    this.#waiters = new PartitionWaiters(parts.clock);
+  constructor(deps: MetadataDeps) {
+    this.#storageQuotas = deps.storageQuotas;
+    this.#machine = deps.machine;
+    this.#raft = deps.raft;
+    this.#peers = deps.peers;
+    this.#clock = deps.clock;
+    this.#waiters = new PartitionWaiters(deps.clock);
     this.#machine.subscribe((change) => {
       const isOfTopic = change?.kind === "partition" && change.segment === null;
       if (change === null || isOfTopic) this.#topicsVersion++;

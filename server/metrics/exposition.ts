@@ -41,7 +41,7 @@ export const JSON_FORMAT: MetricFormat = {
 /** Formats the tables, yielding to the event loop as needed. */
 export async function formatMetrics(
   tables: readonly MetricTable[],
-  { format, turns }: { format: MetricFormat; turns: Pick<Scheduler, "isTimeUp" | "next"> },
+  { format, scheduler }: { format: MetricFormat; scheduler: Pick<Scheduler, "isTimeUp" | "next"> },
 ): Promise<string> {
   const texts: string[] = [];
   for (const { labels = [], metrics, rows } of tables) {
@@ -53,7 +53,7 @@ export async function formatMetrics(
           [key, JSON.stringify(`${Reflect.get(row, key)}`)] as const
         );
         if (Number.isFinite(value)) samples.push(format.sample(name, pairs, value));
-        if (turns.isTimeUp) await turns.next("request");
+        if (scheduler.isTimeUp) await scheduler.next("request");
       }
       if (samples.length === 0) continue;
       texts.push(format.metric(name, { ...metric, hasLabels: labels.length > 0 }, samples));

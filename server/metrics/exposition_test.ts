@@ -20,9 +20,9 @@ function registryOf(topics: readonly string[]): MetricRegistry {
 }
 
 Deno.test("formatMetrics() writes each metric that has samples, as text and as JSON", async () => {
-  const tables = await registryOf(['a\\b"c']).collect(), { turns } = new SimClock();
+  const tables = await registryOf(['a\\b"c']).collect(), { scheduler } = new SimClock();
   assert.deepEqual(
-    (await formatMetrics(tables, { format: PROMETHEUS_FORMAT, turns })).split("\n"),
+    (await formatMetrics(tables, { format: PROMETHEUS_FORMAT, scheduler })).split("\n"),
     [
       "# HELP a_total A.",
       "# TYPE a_total counter",
@@ -36,7 +36,7 @@ Deno.test("formatMetrics() writes each metric that has samples, as text and as J
       "",
     ],
   );
-  assert.deepEqual(JSON.parse(await formatMetrics(tables, { format: JSON_FORMAT, turns })), {
+  assert.deepEqual(JSON.parse(await formatMetrics(tables, { format: JSON_FORMAT, scheduler })), {
     a_total: 7,
     up: [{ topic: 'a\\b"c', value: 1 }],
     d_seconds: [{ quantile: "0.5", value: 0.0015 }],
@@ -45,12 +45,12 @@ Deno.test("formatMetrics() writes each metric that has samples, as text and as J
 
 Deno.test("formatMetrics() yields between samples when its time slice is used up", async () => {
   let yields = 0;
-  const turns: Pick<Scheduler, "isTimeUp" | "next"> = {
+  const scheduler: Pick<Scheduler, "isTimeUp" | "next"> = {
     isTimeUp: true,
     next: () => Promise.resolve(void yields++),
   };
   const tables = await registryOf(Array.from({ length: 100 }, (_, i) => `t${i}`)).collect();
-  await formatMetrics(tables, { format: PROMETHEUS_FORMAT, turns });
+  await formatMetrics(tables, { format: PROMETHEUS_FORMAT, scheduler });
   assert.ok(yields >= 100, `${yields}`);
 });
 

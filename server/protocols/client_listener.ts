@@ -65,7 +65,7 @@ const EVICTED = "the client stalled while holding request memory that other clie
   "check the client's network, or raise --memory";
 
 /** Dependencies of {@link ClientListener}. */
-export interface ClientListenerParts {
+export interface ClientListenerDeps {
   clock: Clock;
   logger: Logger;
   bugs: RequestBugs;
@@ -100,7 +100,7 @@ interface ServedSession {
 /** Owns the node's client connections and their memory budgets. It starts a session for each connection. */
 export class ClientListener {
   readonly #listeners: readonly Listener[];
-  readonly #parts: ClientListenerParts;
+  readonly #deps: ClientListenerDeps;
   readonly #budgets: SessionBudgets;
   readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
@@ -113,10 +113,10 @@ export class ClientListener {
     keysMax: REPEATED_LINES_MAX,
   });
 
-  constructor(listeners: readonly Listener[], parts: ClientListenerParts) {
-    this.#listeners = parts.ownerListener ? [...listeners, parts.ownerListener] : listeners;
-    this.#parts = parts;
-    const { memory } = parts, bufferBytes = memory.bytesOf("connections");
+  constructor(listeners: readonly Listener[], deps: ClientListenerDeps) {
+    this.#listeners = deps.ownerListener ? [...listeners, deps.ownerListener] : listeners;
+    this.#deps = deps;
+    const { memory } = deps, bufferBytes = memory.bytesOf("connections");
     const affordable = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
     this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, affordable);
     memory.observe("connections", () => this.#unreservedBytes());
@@ -127,20 +127,20 @@ export class ClientListener {
       responses: new BufferBudget(memory.bytesOf("responses")),
       largeMessages: memory.pool("largeMessages"),
       largeRequests: memory.pool("largeRequests"),
-      partitionCount: parts.partitionCount,
+      partitionCount: deps.partitionCount,
       onOverBudget: () => this.#limitBuffers(),
-      turns: parts.clock.turns,
-      reports: new SharedReports(parts.clock),
+      scheduler: deps.clock.scheduler,
+      reports: new SharedReports(deps.clock),
     };
   }
 
   /** Accepts connections until `close`. */
   start(): void {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     for (const [number, listener] of this.#listeners.entries()) {
       acceptAll(listener, { clock, logger, who: "clients" }, (connection) => {
         if (this.#isClosed) connection.close();
-        else this.#serve(connection, listener === this.#parts.ownerListener ? 0 : number);
+        else this.#serve(connection, listener === this.#deps.ownerListener ? 0 : number);
       });
     }
     this.#armSweep();
@@ -182,11 +182,11 @@ export class ClientListener {
     const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
     this.#forEachSession((session) => session.finishWhenIdle(), kafkaSessions);
     await withLimit(
-      this.#parts.clock,
+      this.#deps.clock,
       limitMs,
       Promise.all(kafkaSessions.map(([, { ended }]) => ended)),
     );
-    if (kafkaSessions.length > 0) await sleep(this.#parts.clock, CLIENTS_MOVE_MS);
+    if (kafkaSessions.length > 0) await sleep(this.#deps.clock, CLIENTS_MOVE_MS);
   }
 
   #stopAccepting(): void {
@@ -202,7 +202,7 @@ export class ClientListener {
    */
   async drain(limitMs: number): Promise<void> {
     this.#stopAccepting();
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const ended = Promise.all([...this.#sessions.values()].map(({ ended }) => ended));
     this.#forEachSession((session) => session.disconnectsByItself || session.finish());
     await withLimit(clock, DISCONNECT_GRACE_MS, ended);
@@ -219,7 +219,7 @@ export class ClientListener {
   }
 
   #serve(accepted: Connection, listener: number): void {
-    const { clock, openAccess, quotas } = this.#parts;
+    const { clock, openAccess, quotas } = this.#deps;
     let stopTimer: (() => void) | null = null;
     const keepOpen = () => {
       stopTimer?.();
@@ -253,7 +253,7 @@ export class ClientListener {
       access,
       openAccess: open,
     };
-    const session = new DetectedSession(client, { ...this.#parts, onBroken });
+    const session = new DetectedSession(client, { ...this.#deps, onBroken });
     if (this.#sessions.size >= this.#connectionsMax) {
       // Clients recognize `unavailable` and fail over to another node (client/errors.ts).
       const reason = `this node has reached its limit of ${this.#connectionsMax} connections`;
@@ -279,7 +279,7 @@ export class ClientListener {
    */
   #requireCapacityFor(user: string | null): void {
     if (user === null) return;
-    const quota = this.#parts.quotas.connectionsMax(user);
+    const quota = this.#deps.quotas.connectionsMax(user);
     const all = { max: CLIENT_CONNECTIONS_MAX, total: this.#sessions.size };
     // The fair share doesn't apply to the cluster password and the owner token, whose principals start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
@@ -298,7 +298,7 @@ export class ClientListener {
   /** Logs why a connection was closed, because the client doesn't receive the reason. */
   #onBroken(connection: Connection, error: unknown): void {
     const { remote } = connection;
-    if (isBug(error)) return this.#parts.bugs.report(error, { remote });
+    if (isBug(error)) return this.#deps.bugs.report(error, { remote });
     const host = networkOf(connection);
     if (error instanceof DisconnectError) {
       const reason = error.message;
@@ -319,7 +319,7 @@ export class ClientListener {
   }
 
   #log(level: "error" | "warn", line: string, fields: LogFields, host = ""): void {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     if (this.#logLimiter.admit(clock.nowMs(), `${line} ${host}`)) logger.log(level, line, fields);
   }
 
@@ -344,7 +344,7 @@ export class ClientListener {
   /** Starts the login timeout. Returns a function to call when the client authenticates or disconnects. */
   #awaitLogin(connection: Connection): () => void {
     this.#unauthenticated.add(connection);
-    const timer = this.#parts.clock.after(LOGIN_TIMEOUT_MS, () => connection.close());
+    const timer = this.#deps.clock.after(LOGIN_TIMEOUT_MS, () => connection.close());
     return () => {
       timer.cancel();
       this.#unauthenticated.delete(connection);
@@ -354,7 +354,7 @@ export class ClientListener {
   /** Schedules the periodic check, which runs only while there are sessions. */
   #armCheck(): void {
     if (this.#checkTimer !== null || this.#isClosed || this.#sessions.size === 0) return;
-    this.#checkTimer = this.#parts.clock.after(CHECK_MS, () => {
+    this.#checkTimer = this.#deps.clock.after(CHECK_MS, () => {
       this.#checkTimer = null;
       this.#forEachSession((session, { isLoggedOut }) => {
         if (isLoggedOut()) session.end("password required: log in again");
@@ -365,7 +365,7 @@ export class ClientListener {
   }
 
   #armSweep(): void {
-    this.#sweepTimer = this.#parts.clock.after(SWEEP_MS, () => {
+    this.#sweepTimer = this.#deps.clock.after(SWEEP_MS, () => {
       this.#closeStalled();
       this.#armSweep();
     });
@@ -399,7 +399,7 @@ export class ClientListener {
 
   /** Enforces the buffer limit as a last resort, by closing the largest sessions of the users that hold the most. */
   #limitBuffers(): void {
-    let excessBytes = this.#unreservedBytes() - this.#parts.memory.bytesOf("connections");
+    let excessBytes = this.#unreservedBytes() - this.#deps.memory.bytesOf("connections");
     if (excessBytes <= 0) return;
     const byUser = new Map<string | null, number>();
     for (const [{ bufferedBytes }, { connection: { user } }] of this.#sessions) {

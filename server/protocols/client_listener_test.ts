@@ -19,7 +19,7 @@ import {
   CHECK_MS,
   CLIENT_CONNECTIONS_MAX,
   ClientListener,
-  type ClientListenerParts,
+  type ClientListenerDeps,
   LOGIN_TIMEOUT_MS,
   SWEEP_MS,
 } from "./client_listener.ts";
@@ -35,7 +35,7 @@ function partsWith(
   clock: Clock,
   service: Broker,
   { logger = silentLogger, mustLogIn = false }: { logger?: Logger; mustLogIn?: boolean } = {},
-): ClientListenerParts {
+): ClientListenerDeps {
   const text = openText({ maxFrameBytes: MAX_FRAME_BYTES });
   return {
     sessions: { text, kafka: null, http: null, tls: null },
@@ -52,9 +52,9 @@ function partsWith(
 
 function listenerWith(
   listener: Listener,
-  ...parts: Parameters<typeof partsWith>
+  ...deps: Parameters<typeof partsWith>
 ): ClientListener {
-  return new ClientListener([listener], partsWith(...parts));
+  return new ClientListener([listener], partsWith(...deps));
 }
 
 Deno.test("ClientListener logs plaintext clients and unreportable client errors once a minute", async () => {

@@ -11,7 +11,7 @@ import type { Clock, Scheduler, Timer } from "../../world/mod.ts";
 import { isBug } from "../common/mod.ts";
 
 /** Dependencies of {@link ConnectionGuard}. */
-export interface ConnectionGuardParts {
+export interface ConnectionGuardDeps {
   readonly clock: Clock;
   /** Logs an error. Unexpected errors are also reported as bugs. */
   readonly report: (error: unknown) => void;
@@ -21,21 +21,21 @@ export interface ConnectionGuardParts {
 
 /** Catches the asynchronous errors of one connection. It implements `Clock`, so that it also wraps timer callbacks. */
 export class ConnectionGuard implements Clock {
-  readonly #parts: ConnectionGuardParts;
+  readonly #deps: ConnectionGuardDeps;
 
-  constructor(parts: ConnectionGuardParts) {
-    this.#parts = parts;
+  constructor(deps: ConnectionGuardDeps) {
+    this.#deps = deps;
   }
 
   /** Logs the error, and closes the connection. */
   readonly fail = (error: unknown): void => {
-    this.#parts.report(error);
-    this.#parts.close();
+    this.#deps.report(error);
+    this.#deps.close();
   };
 
   /** Logs the error if it or one of its causes is a bug. Use it for errors that are returned to the client. */
   reportIfBug(error: unknown): void {
-    if (isBug(error)) this.#parts.report(error);
+    if (isBug(error)) this.#deps.report(error);
     else if ((error as Error).cause !== undefined) this.reportIfBug((error as Error).cause);
   }
 
@@ -57,22 +57,22 @@ export class ConnectionGuard implements Clock {
   }
 
   nowMs(): number {
-    return this.#parts.clock.nowMs();
+    return this.#deps.clock.nowMs();
   }
 
   wallMs(): number {
-    return this.#parts.clock.wallMs();
+    return this.#deps.clock.wallMs();
   }
 
   after(delayMs: number, task: () => void): Timer {
-    return this.#parts.clock.after(delayMs, this.wrap(task));
+    return this.#deps.clock.after(delayMs, this.wrap(task));
   }
 
-  get turns(): Scheduler {
-    return this.#parts.clock.turns;
+  get scheduler(): Scheduler {
+    return this.#deps.clock.scheduler;
   }
 
   soon(task: () => void): void {
-    this.#parts.clock.soon(this.wrap(task));
+    this.#deps.clock.soon(this.wrap(task));
   }
 }

@@ -85,7 +85,7 @@ export class DetectedSession implements Session {
       const protocol = this.#protocol = await this.#detect();
       if (protocol === null) return;
       // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
-      await admitConnection(this.#client.budgets.turns);
+      await admitConnection(this.#client.budgets.scheduler);
       if (this.#isEnded) return;
       this.#client.connection.unread(this.#first.subarray(0, this.#firstCount));
       const open = this.#sessions[protocol];

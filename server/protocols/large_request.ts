@@ -22,7 +22,7 @@ const READ_MS = 0.5;
 /** Owns the reservation for the large request that one connection is receiving. */
 export class LargeRequest {
   readonly #pool: MemoryPool;
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   readonly #connection: ClientConnection;
   #reservation: Reservation | null = null;
   /** Number of complete chunks received. */
@@ -30,7 +30,7 @@ export class LargeRequest {
 
   constructor({ budgets, connection }: Pick<AcceptedClient, "budgets" | "connection">) {
     this.#pool = budgets.largeRequests;
-    this.#turns = budgets.turns;
+    this.#scheduler = budgets.scheduler;
     this.#connection = connection;
   }
 
@@ -52,7 +52,7 @@ export class LargeRequest {
     const chunks = Math.floor(receivedBytes / WRITE_CHUNK_BYTES);
     if (chunks > this.#chunks) connection.expectChunk(true);
     this.#chunks = chunks;
-    return isLarge ? this.#turns.admit("receive", READ_MS) : undefined;
+    return isLarge ? this.#scheduler.admit("receive", READ_MS) : undefined;
   }
 
   async #reserve(bytes: number): Promise<void> {
@@ -60,7 +60,7 @@ export class LargeRequest {
     if (bytes >= LARGE_REQUEST_BYTES_MIN) await this.#connection.awaitQuota();
     this.#reservation = await this.#connection.reserve(this.#pool, bytes, ADMISSION_TIMEOUT_MS);
     this.#connection.expectChunk(true);
-    await this.#turns.admit("receive", READ_MS);
+    await this.#scheduler.admit("receive", READ_MS);
   }
 
   /** Stops the stall timer after the last byte. Needed only if {@link arrived} isn't called immediately. */

@@ -63,7 +63,7 @@ export interface SessionBudgets {
   partitionCount: (topic: string | null) => number;
   /** Call it when unsent responses exceed their memory budget. The listener may then disconnect clients. */
   onOverBudget: () => void;
-  turns: Scheduler;
+  scheduler: Scheduler;
   /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;
 }

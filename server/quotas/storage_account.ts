@@ -27,7 +27,7 @@ interface Waiter {
 }
 
 /** Dependencies of {@link StorageAccount}. */
-export interface StorageAccountParts {
+export interface StorageAccountDeps {
   readonly clock: Clock;
   /** Returns the current quota in bytes per second, or `null` if it was removed. */
   readonly rate: () => number | null;
@@ -35,7 +35,7 @@ export interface StorageAccountParts {
 
 /** Holds one account's token bucket and wait queues. `StorageQuotas` owns and calls it. */
 export class StorageAccount {
-  readonly #parts: StorageAccountParts;
+  readonly #deps: StorageAccountDeps;
   readonly #limit: RateLimit;
   /** The waiters of each priority, in FIFO order. */
   readonly #waiting: Readonly<Record<Priority, Set<Waiter>>> = {
@@ -45,14 +45,14 @@ export class StorageAccount {
   #timer: Timer | null = null;
   #isWakeScheduled = false;
 
-  constructor(bytesPerSecond: number, parts: StorageAccountParts) {
-    this.#parts = parts;
-    this.#limit = new RateLimit(bytesPerSecond, parts.clock.nowMs());
+  constructor(bytesPerSecond: number, deps: StorageAccountDeps) {
+    this.#deps = deps;
+    this.#limit = new RateLimit(bytesPerSecond, deps.clock.nowMs());
   }
 
   /** Deducts bytes from the balance. */
   take(bytes: number): void {
-    this.#limit.take(bytes, this.#parts.clock.nowMs());
+    this.#limit.take(bytes, this.#deps.clock.nowMs());
   }
 
   /** Refunds a reservation. */
@@ -63,7 +63,7 @@ export class StorageAccount {
 
   /** Returns the time until the balance admits this priority, in milliseconds. */
   delayMs(priority: Priority): number {
-    const rate = this.#parts.rate(), nowMs = this.#parts.clock.nowMs();
+    const rate = this.#deps.rate(), nowMs = this.#deps.clock.nowMs();
     if (rate === null) return 0;
     this.#limit.change(rate, nowMs);
     return Math.max(0, this.#limit.waitMs(nowMs) - (priority === "finish" ? OVERDRAFT_MS : 0));
@@ -78,7 +78,7 @@ export class StorageAccount {
       waiting.delete(waiter);
       resolve(false);
     };
-    const timer = waitMsMax === Infinity ? null : this.#parts.clock.after(waitMsMax, onTimeout);
+    const timer = waitMsMax === Infinity ? null : this.#deps.clock.after(waitMsMax, onTimeout);
     const waiter = { resolve, timer };
     waiting.add(waiter);
     this.#wakeSoon();
@@ -101,7 +101,7 @@ export class StorageAccount {
     const { finish, start } = this.#waiting;
     if (this.#isWakeScheduled || finish.size + start.size === 0) return;
     this.#isWakeScheduled = true;
-    this.#parts.clock.soon(() => {
+    this.#deps.clock.soon(() => {
       this.#isWakeScheduled = false;
       this.#wakeOne();
     });
@@ -115,7 +115,7 @@ export class StorageAccount {
     if (first === undefined) return;
     const delayMs = Math.ceil(this.delayMs(priority));
     if (delayMs > 0) {
-      this.#timer = this.#parts.clock.after(Math.min(delayMs, CHECK_MS), () => this.#wakeOne());
+      this.#timer = this.#deps.clock.after(Math.min(delayMs, CHECK_MS), () => this.#wakeOne());
       return;
     }
     this.#waiting[priority].delete(first);

@@ -64,7 +64,7 @@ export interface CallCost {
 }
 
 /** Dependencies of {@link StorageQuotas}. */
-export interface StorageQuotasParts {
+export interface StorageQuotasDeps {
   readonly clock: Clock;
   /** Returns the user's quota in bytes per second, or `null` if it has none or doesn't exist. */
   readonly rateOf: (user: string) => number | null;
@@ -79,7 +79,7 @@ export class StorageQuotas {
   });
   /** Number of calls that a quota has delayed or rejected. */
   throttledCalls = 0;
-  readonly #parts: StorageQuotasParts;
+  readonly #deps: StorageQuotasDeps;
   readonly #accounts: Readonly<Record<AccountName, Map<string, StorageAccount>>> = {
     state: new Map(),
     copies: new Map(),
@@ -97,13 +97,13 @@ export class StorageQuotas {
     }),
   ];
 
-  constructor(parts: StorageQuotasParts) {
-    this.#parts = parts;
+  constructor(deps: StorageQuotasDeps) {
+    this.#deps = deps;
   }
 
   /** Whether the user has a quota. If not, callers can skip computing a {@link charge}. */
   isLimited(user: string): boolean {
-    return this.#parts.rateOf(user) !== null;
+    return this.#deps.rateOf(user) !== null;
   }
 
   /** Charges bytes that this node appends for the user, once for all replicas. Call it when the append starts. */
@@ -113,7 +113,7 @@ export class StorageQuotas {
     account.take(bytes);
     const unsent = this.#unsent.getOrInsert(account, { user, account: name, bytes: 0 });
     unsent.bytes += Math.ceil(bytes);
-    this.#timer ??= this.#parts.clock.after(BROADCAST_MS, () => this.#broadcast());
+    this.#timer ??= this.#deps.clock.after(BROADCAST_MS, () => this.#broadcast());
   }
 
   /** Applies the charges of another node. */
@@ -154,7 +154,7 @@ export class StorageQuotas {
     return turn.then((isAdmitted) => {
       if (isAdmitted || cost.isNeverRejected) return begin();
       throw new ThrottledError(
-        `user ${user} has exceeded its quota of ${this.#parts.rateOf(user)} bytes per second ` +
+        `user ${user} has exceeded its quota of ${this.#deps.rateOf(user)} bytes per second ` +
           `for stored state: retry in ${Math.ceil(account.delayMs(cost.priority) / 1000)} s, ` +
           `or raise the quota with walrus cli users quota ${user} --in <bytes>`,
       );
@@ -178,7 +178,7 @@ export class StorageQuotas {
       reservedBytes = 0;
     };
     account.take(reservedBytes);
-    const timer = this.#parts.clock.after(RESERVED_MS_MAX, release);
+    const timer = this.#deps.clock.after(RESERVED_MS_MAX, release);
     try {
       return await call();
     } finally {
@@ -189,7 +189,7 @@ export class StorageQuotas {
 
   /** Returns the user's account, or `null` if the user has no quota. */
   #accountOf(user: string, name: AccountName): StorageAccount | null {
-    const { clock, rateOf } = this.#parts;
+    const { clock, rateOf } = this.#deps;
     const accounts = this.#accounts[name];
     const rate = this.#isStopped ? null : rateOf(user);
     if (rate === null) {
@@ -202,7 +202,7 @@ export class StorageQuotas {
 
   #broadcast(): void {
     this.#timer = null;
-    this.#parts.broadcast([...this.#unsent.values()]);
+    this.#deps.broadcast([...this.#unsent.values()]);
     this.#unsent.clear();
   }
 }

@@ -15,7 +15,7 @@ export const LOOKUP_BYTES_PER_SECOND_MIN = 100_000;
 export const LOOKUP_BURST_MS = 10_000;
 
 /** Dependencies of {@link UserQuotas}. */
-export interface UserQuotasParts {
+export interface UserQuotasDeps {
   clock: Clock;
   /** Returns the user's current quota, or `null` if it has none or doesn't exist. */
   quotaOf: (user: string) => Quota | null;
@@ -33,11 +33,11 @@ interface UserLimiters {
 
 /** Owns the rate limiters of the users that have a quota. Client connections call it. */
 export class UserQuotas {
-  readonly #parts: UserQuotasParts;
+  readonly #deps: UserQuotasDeps;
   readonly #limiters: Map<string, UserLimiters> = new Map();
 
-  constructor(parts: UserQuotasParts) {
-    this.#parts = parts;
+  constructor(deps: UserQuotasDeps) {
+    this.#deps = deps;
   }
 
   /** Whether any user with a byte-rate quota has used this node. */
@@ -47,7 +47,7 @@ export class UserQuotas {
 
   /** Returns the user's connection limit. */
   connectionsMax(user: string): number {
-    return this.#parts.quotaOf(user)?.connections ?? Infinity;
+    return this.#deps.quotaOf(user)?.connections ?? Infinity;
   }
 
   /** Whether the user has a byte-rate quota. */
@@ -57,38 +57,38 @@ export class UserQuotas {
 
   /** Charges bytes received from the user. */
   received(user: string, bytes: number): void {
-    this.#limitersOf(user)?.in?.take(bytes, this.#parts.clock.nowMs());
+    this.#limitersOf(user)?.in?.take(bytes, this.#deps.clock.nowMs());
   }
 
   /** Charges bytes sent to the user. */
   sent(user: string, bytes: number): void {
-    this.#limitersOf(user)?.out?.take(bytes, this.#parts.clock.nowMs());
+    this.#limitersOf(user)?.out?.take(bytes, this.#deps.clock.nowMs());
   }
 
   /** Returns the throttle time before the user's next request, in milliseconds, including `unsentBytes`. */
   waitMs(user: string, unsentBytes = 0): number {
     const limiters = this.#limitersOf(user);
     if (limiters === null) return 0;
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     return Math.max(limiters.in?.waitMs(nowMs) ?? 0, limiters.out?.waitMs(nowMs, unsentBytes) ?? 0);
   }
 
   /** Charges a throttled user's lookup and its response. The bytes are also charged as received and sent. */
   lookedUp(user: string, bytes: number): void {
     if (this.waitMs(user) > 0) {
-      this.#limitersOf(user)!.lookups.take(bytes, this.#parts.clock.nowMs());
+      this.#limitersOf(user)!.lookups.take(bytes, this.#deps.clock.nowMs());
     }
   }
 
   /** Returns the throttle time for the user's next lookup, in milliseconds. It never exceeds that of other requests. */
   lookupWaitMs(user: string): number {
-    const waitMs = this.#limitersOf(user)?.lookups.waitMs(this.#parts.clock.nowMs()) ?? 0;
+    const waitMs = this.#limitersOf(user)?.lookups.waitMs(this.#deps.clock.nowMs()) ?? 0;
     return Math.min(waitMs, this.waitMs(user));
   }
 
   /** Returns the user's limiters, or `null` if the user has no byte-rate quota. */
   #limitersOf(user: string): UserLimiters | null {
-    const quota = this.#parts.quotaOf(user);
+    const quota = this.#deps.quotaOf(user);
     const { inBytesPerSecond = null, outBytesPerSecond = null } = quota ?? {};
     if (inBytesPerSecond === null && outBytesPerSecond === null) {
       if (this.#limiters.size > 0) this.#limiters.delete(user);
@@ -101,7 +101,7 @@ export class UserQuotas {
         LOOKUP_BYTES_PER_SECOND_MIN,
         outBytesPerSecond ?? inBytesPerSecond!,
       );
-      limiters.lookups.change(lookupRate, this.#parts.clock.nowMs());
+      limiters.lookups.change(lookupRate, this.#deps.clock.nowMs());
       limiters.in = this.#limit(limiters.in, inBytesPerSecond);
       limiters.out = this.#limit(limiters.out, outBytesPerSecond);
       this.#limiters.set(user, limiters);
@@ -110,14 +110,14 @@ export class UserQuotas {
   }
 
   #newLimiters(): UserLimiters {
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     const lookups = new RateLimit(LOOKUP_BYTES_PER_SECOND_MIN, nowMs, { burstMs: LOOKUP_BURST_MS });
     return { quota: null, in: null, out: null, lookups };
   }
 
   #limit(present: RateLimit | null, bytesPerSecond: number | null): RateLimit | null {
     if (bytesPerSecond === null) return null;
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     if (present === null) return new RateLimit(bytesPerSecond, nowMs);
     present.change(bytesPerSecond, nowMs);
     return present;

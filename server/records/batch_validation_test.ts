@@ -109,6 +109,6 @@ Deno.test("mustBeReadable() reports an oversized batch as a large step", async (
   assert.equal(codeFor(batch, decompression), "MESSAGE_TOO_LARGE");
   await clock.settle(decompression.next(), { maxMs: 100 });
   assert.ok(!decompression.isSpent);
-  clock.turns.throttle({ isStopped: false, afterLargeStepMs: 1000 });
+  clock.scheduler.throttle({ isStopped: false, afterLargeStepMs: 1000 });
   assert.ok(decompression.isSpent);
 });

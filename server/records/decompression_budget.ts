@@ -59,7 +59,7 @@ function maybeCopySmall<Found extends ReadRecords>(found: Found): Found {
 export class DecompressionBudget {
   /** Number of messages skipped because their batch couldn't be decoded. Each read counts them again. */
   unreadable = 0;
-  readonly #clock: Pick<Clock, "nowMs" | "turns">;
+  readonly #clock: Pick<Clock, "nowMs" | "scheduler">;
   /** The waiters for {@link hold}, or `null` if the lock is free. */
   #holdQueue: (() => void)[] | null = null;
   #checkedBytes = 0;
@@ -74,26 +74,26 @@ export class DecompressionBudget {
     }),
   ];
 
-  constructor(clock: Pick<Clock, "nowMs" | "turns">) {
+  constructor(clock: Pick<Clock, "nowMs" | "scheduler">) {
     this.#clock = clock;
   }
 
   /** Whether this turn's budget is spent. If so, callers must not open further batches. */
   get isSpent(): boolean {
-    return this.#clock.turns.isSpent("decompress");
+    return this.#clock.scheduler.isSpent("decompress");
   }
 
   /** Whether work of this size may proceed although the budget is spent. Each turn has a reserve for small work. */
   mayPass(bytes: number): boolean {
-    const { turns } = this.#clock;
-    if (bytes > SMALL_BYTES_MAX || turns.isSpent("short")) return false;
-    turns.spend("short", SMALL_BYTES_MAX / BYTES_PER_MS);
+    const { scheduler } = this.#clock;
+    if (bytes > SMALL_BYTES_MAX || scheduler.isSpent("short")) return false;
+    scheduler.spend("short", SMALL_BYTES_MAX / BYTES_PER_MS);
     return true;
   }
 
   /** Charges one batch: its decompressed size, and its number of messages and headers. */
   spend(bytes: number, elements: number): void {
-    this.#clock.turns.spend("decompress", (bytes + ELEMENT_BYTES * elements) / BYTES_PER_MS);
+    this.#clock.scheduler.spend("decompress", (bytes + ELEMENT_BYTES * elements) / BYTES_PER_MS);
   }
 
   /** Whether the budget allows an optional validation of this many bytes and messages. If so, charges it. */
@@ -118,8 +118,8 @@ export class DecompressionBudget {
   spendSince(startMs: number, workBytes: number = 0): void {
     const bytes = Math.max(workBytes, (this.nowMs() - startMs) * BYTES_PER_MS);
     // ⛔ A batch may understate its size to qualify as small work, so charge the reserve too.
-    if (this.isSpent) this.#clock.turns.spend("short", bytes / BYTES_PER_MS);
-    if (workBytes >= LARGE_BYTES_MIN) this.#clock.turns.reportLargeStep("decompress");
+    if (this.isSpent) this.#clock.scheduler.spend("short", bytes / BYTES_PER_MS);
+    if (workBytes >= LARGE_BYTES_MIN) this.#clock.scheduler.reportLargeStep("decompress");
     this.spend(bytes, 0);
   }
 
@@ -130,9 +130,9 @@ export class DecompressionBudget {
    */
   maybeYieldAfterCopy(lengthBytes: number): Promise<void> | undefined {
     if (lengthBytes < LARGE_BYTES_MIN) return undefined;
-    const { turns } = this.#clock;
-    turns.spend("copy", lengthBytes / BYTES_PER_MS);
-    return turns.next("copy");
+    const { scheduler } = this.#clock;
+    scheduler.spend("copy", lengthBytes / BYTES_PER_MS);
+    return scheduler.next("copy");
   }
 
   /**
@@ -184,6 +184,6 @@ export class DecompressionBudget {
 
   /** Resolves when the caller has budget, which it must use immediately. Callers are served in FIFO order. */
   next(): Promise<void> {
-    return this.#clock.turns.next("decompress");
+    return this.#clock.scheduler.next("decompress");
   }
 }

@@ -26,7 +26,7 @@ export interface GroupLagList {
 }
 
 /** Dependencies of {@link GroupLags}. */
-export interface GroupLagsParts {
+export interface GroupLagsDeps {
   readonly clock: Clock;
   readonly isCoordinator: () => boolean;
   readonly reports: () => Promise<readonly GroupReport[]>;
@@ -36,7 +36,7 @@ export interface GroupLagsParts {
 
 /** Caches the lag of all groups for the metrics. */
 export class GroupLags {
-  readonly #parts: GroupLagsParts;
+  readonly #deps: GroupLagsDeps;
   #cached: { lags: GroupLagList; atMs: number } | null = null;
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
@@ -67,13 +67,13 @@ export class GroupLags {
     }),
   ];
 
-  constructor(parts: GroupLagsParts) {
-    this.#parts = parts;
+  constructor(deps: GroupLagsDeps) {
+    this.#deps = deps;
   }
 
   /** Returns the lag, or `null` if this node isn't the coordinator or has no values yet. Never rejects. */
   async now(): Promise<GroupLagList | null> {
-    const { clock, isCoordinator } = this.#parts;
+    const { clock, isCoordinator } = this.#deps;
     if (!isCoordinator()) return this.#cached = null;
     if (clock.nowMs() - (this.#cached?.atMs ?? -Infinity) > AGE_MS_MAX) {
       this.#refreshing ??= this.#refreshLags().finally(() => this.#refreshing = null);
@@ -87,7 +87,7 @@ export class GroupLags {
   }
 
   async #refreshLags(): Promise<void> {
-    const { clock, reports, skipped } = this.#parts;
+    const { clock, reports, skipped } = this.#deps;
     try {
       const lags = lagsOf(await reports(), skipped);
       this.#cached = { lags, atMs: clock.nowMs() };
@@ -100,7 +100,7 @@ export class GroupLags {
 /** Sums the lag of each group by topic. */
 export function lagsOf(
   reports: readonly GroupReport[],
-  skipped: GroupLagsParts["skipped"],
+  skipped: GroupLagsDeps["skipped"],
 ): GroupLagList {
   const rows: GroupLagList["lags"] = reports.flatMap(({ group, members, positions }) => {
     const byTopic = new Map<string, GroupLagList["lags"][number]>();

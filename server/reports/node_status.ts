@@ -69,7 +69,7 @@ export interface NodeStatus {
 }
 
 /** The sources of a node's status. */
-export interface StatusParts {
+export interface StatusDeps {
   config: NodeConfig;
   identity: Identity;
   backend: string;
@@ -92,44 +92,44 @@ export interface StatusParts {
 
 /** Returns this node's status. It awaits only at the end, so the scheduler charges nearly all work to the caller. */
 export async function nodeStatus(
-  parts: StatusParts,
+  deps: StatusDeps,
   openTransactions: readonly WaitingPartition[],
 ): Promise<NodeStatus> {
-  const { identity, store } = parts, state = parts.metadata(), nowMs = parts.clock.nowMs();
-  const bucket = parts.bucket();
+  const { identity, store } = deps, state = deps.metadata(), nowMs = deps.clock.nowMs();
+  const bucket = deps.bucket();
   const status = {
-    ...nodeInfo(parts),
-    uptimeMs: Math.round(nowMs - parts.startedMs),
-    raftLeader: parts.raft.status.leader,
+    ...nodeInfo(deps),
+    uptimeMs: Math.round(nowMs - deps.startedMs),
+    raftLeader: deps.raft.status.leader,
     nodeCount: state.nodes.size,
-    isDiskFull: parts.isDiskFull(),
+    isDiskFull: deps.isDiskFull(),
     storageFailure: store.failure?.message ?? null,
     storedBytes: store.stats.fileBytes,
-    appends: parts.meter.report(nowMs),
-    replicationLag: Math.max(0, ...Object.values(parts.segments.replicationLag)),
+    appends: deps.meter.report(nowMs),
+    replicationLag: Math.max(0, ...Object.values(deps.segments.replicationLag)),
     awaitsBucket: identity.awaitsBucket === true,
     bucket,
     tieredStorage: tieredStorageReport(state, { backup: bucket, clusterId: identity.clusterId }),
-    jobs: parts.jobs.report,
-    rebalance: parts.rebalance(),
-    compaction: parts.compaction(),
+    jobs: deps.jobs.report,
+    rebalance: deps.rebalance(),
+    compaction: deps.compaction(),
     openTransactions,
   };
-  const [queues, limits] = await Promise.all([parts.queues(), parts.registry.limits()]);
+  const [queues, limits] = await Promise.all([deps.queues(), deps.registry.limits()]);
   return { ...status, queues, limits };
 }
 
-function nodeInfo({ backend, config, identity }: StatusParts) {
+function nodeInfo({ backend, config, identity }: StatusDeps) {
   const { nodeId: id, version } = config, durability = DURABILITY.encode(config.durability);
   return { id, clusterId: identity.clusterId!, version, backend, durability };
 }
 
 /** Declares the metrics that describe the node as a whole. */
-export function nodeMetrics(parts: StatusParts): Metrics {
-  const { config, metadata } = parts;
+export function nodeMetrics(deps: StatusDeps): Metrics {
+  const { config, metadata } = deps;
   return [
     defineRowMetrics({
-      rows: () => [nodeInfo(parts)],
+      rows: () => [nodeInfo(deps)],
       labels: ["version", "backend", "durability"],
     }, {
       walrus_node_info: gauge(
@@ -138,7 +138,7 @@ export function nodeMetrics(parts: StatusParts): Metrics {
       ),
     }),
     defineMetrics({
-      walrus_disk_full: gauge("1 if a recent write failed on a full disk.", parts.isDiskFull),
+      walrus_disk_full: gauge("1 if a recent write failed on a full disk.", deps.isDiskFull),
       walrus_authentication_required: gauge(
         "1 if clients must authenticate. If 0, any client has full access.",
         () => config.passwords?.areNeeded === true || metadata().users.byName.size > 0,

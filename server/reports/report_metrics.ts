@@ -8,18 +8,18 @@ import type { PartitionRow } from "../common/mod.ts";
 import type { Metrics } from "../metrics/mod.ts";
 import { metadataMetrics } from "./metadata_metrics.ts";
 import { placementMetrics, type PlacementView } from "./misplaced_segments.ts";
-import { nodeMetrics, type StatusParts } from "./node_status.ts";
+import { nodeMetrics, type StatusDeps } from "./node_status.ts";
 import { peerMetrics } from "./nodes_report.ts";
 import { tieredStorageMetrics } from "./tiered_storage_report.ts";
 import { partitionMetrics } from "./topics_report.ts";
 import { transactionMetrics, type WaitingPartition } from "./transactions_report.ts";
 
 /** The node state that reports read. */
-export type ReportParts = StatusParts & PlacementView & { isLive: (node: number) => boolean };
+export type ReportDeps = StatusDeps & PlacementView & { isLive: (node: number) => boolean };
 
 /** Declares all derived metrics. */
 export function reportMetrics(
-  node: ReportParts,
+  node: ReportDeps,
   broker: {
     memoryBytes: number;
     otherNodes: () => number[];

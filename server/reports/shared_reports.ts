@@ -25,13 +25,13 @@ export class SharedReports {
     const waiting = this.#waiting.get(key);
     if (waiting !== undefined) return waiting as Promise<T>;
     const clock = this.#clock;
-    const report = this.#last.then(() => clock.turns.next("report")).then(() => {
+    const report = this.#last.then(() => clock.scheduler.next("report")).then(() => {
       this.#waiting.delete(key);
       const startMs = clock.nowMs();
       try {
         return make();
       } finally {
-        clock.turns.spend("report", clock.nowMs() - startMs);
+        clock.scheduler.spend("report", clock.nowMs() - startMs);
       }
     });
     this.#waiting.set(key, report);

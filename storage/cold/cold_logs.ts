@@ -31,7 +31,7 @@ import {
   type LogImage,
   TERMINATOR_BYTES,
 } from "../layout/mod.ts";
-import type { ColdStorage, LogState, Reserve, StoreParts } from "../writing/mod.ts";
+import type { ColdStorage, LogState, Reserve, StoreDeps } from "../writing/mod.ts";
 import { ColdBatch, ColdList } from "./cold_list.ts";
 import { LoadedExtents } from "./loaded_extents.ts";
 import { LostSpace } from "./lost_space.ts";
@@ -58,7 +58,7 @@ export class ColdLogs implements ColdStorage {
   onWrite: ((writing: Promise<void>) => void) | null = null;
   /** The logs that are neither cold nor deleted. Checkpoints and the eraser visit only these. */
   readonly warm: Set<LogState> = new Set();
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #reserve: Pick<Reserve, "requireReservedSpace">;
   readonly #loaded: LoadedExtents;
   /** Sealed logs that are not cold yet. */
@@ -83,7 +83,7 @@ export class ColdLogs implements ColdStorage {
   /** Whether the last write that was reported to `onWrite` failed. */
   #hasFailed = false;
 
-  constructor(store: StoreParts, reserve: Pick<Reserve, "requireReservedSpace">) {
+  constructor(store: StoreDeps, reserve: Pick<Reserve, "requireReservedSpace">) {
     this.#store = store;
     this.#reserve = reserve;
     this.#loaded = new LoadedExtents(store, (log) => this.#read(log));

@@ -6,11 +6,11 @@
  */
 
 import { Extent, type LogImage } from "../layout/mod.ts";
-import { type LogState, type StoreParts, UNLOADED_EXTENTS } from "../writing/mod.ts";
+import { type LogState, type StoreDeps, UNLOADED_EXTENTS } from "../writing/mod.ts";
 
 /** Loads and evicts the extents of cold logs. Owned by `ColdLogs`. */
 export class LoadedExtents {
-  readonly #store: Pick<StoreParts, "files" | "indexes" | "limits">;
+  readonly #store: Pick<StoreDeps, "files" | "indexes" | "limits">;
   readonly #read: (log: LogState) => Promise<LogImage>;
   /** The number of extents of each cached log, least recently used first. */
   readonly #logs = new Map<LogState, number>();
@@ -19,7 +19,7 @@ export class LoadedExtents {
 
   /** @param read Reads a log's record from the cold list. */
   constructor(
-    store: Pick<StoreParts, "files" | "indexes" | "limits">,
+    store: Pick<StoreDeps, "files" | "indexes" | "limits">,
     read: (log: LogState) => Promise<LogImage>,
   ) {
     this.#store = store;

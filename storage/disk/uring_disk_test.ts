@@ -51,16 +51,16 @@ function newScene({ isWatched }: { isWatched: boolean }) {
       return () => onReady = () => assert.fail("it is not watched any more");
     },
   };
-  const turns: (() => void)[] = [];
+  const scheduler: (() => void)[] = [];
   const commits = new InlineCommits({
     writer,
     watcher: isWatched ? watcher : null,
-    clock: { nowMs: () => 0, soon: (task) => void turns.push(task) },
+    clock: { nowMs: () => 0, soon: (task) => void scheduler.push(task) },
   });
   const outcomes: InlineOutcome[] = [];
   const start = (file: OpenFile, write = writeTo(file)) =>
     commits.start([write], [file], (outcome) => outcomes.push(outcome));
-  return { writer, commits, outcomes, turns, start, ready: () => onReady() };
+  return { writer, commits, outcomes, scheduler, start, ready: () => onReady() };
 }
 
 Deno.test("InlineCommits.start() accepts a single small write to the file that is synced", () => {

@@ -18,7 +18,7 @@ export class UnreadableFramesError extends Error {
 }
 
 /** Dependencies of {@link readFrames}. */
-export interface FrameReaderParts {
+export interface FrameReaderDeps {
   readonly readFile: ReadFile;
   readonly crc32c: Crc32c;
   /** The read buffer. Each result is valid until the next one is requested. */
@@ -28,9 +28,9 @@ export interface FrameReaderParts {
 /** Yields the located records in order. @throws {UnreadableFramesError} */
 export async function* readFrames(
   frames: LocatedFrames,
-  parts: FrameReaderParts,
+  deps: FrameReaderDeps,
 ): AsyncGenerator<ReadResult> {
-  const { fileName, from, to } = frames, cursor = cursorAt(frames, parts);
+  const { fileName, from, to } = frames, cursor = cursorAt(frames, deps);
   for (let position = from; position < to;) {
     const out = new ReadBuilder(position, { maxBytes: Infinity, maxRecords: to - position });
     while (cursor.at.position < to) {
@@ -50,8 +50,8 @@ export async function* readFrames(
   }
 }
 
-function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor {
-  const { at, endLocation, fileName: name, logId, location, salt } = frames, { window } = parts;
+function cursorAt(frames: LocatedFrames, deps: FrameReaderDeps): ExtentCursor {
+  const { at, endLocation, fileName: name, logId, location, salt } = frames, { window } = deps;
   let last: { fileOffset: number; bytes: Uint8Array } = { fileOffset: 0, bytes: new Uint8Array(0) };
   const read = async (reads: readonly DiskRead[]) => {
     for (const read of reads) {
@@ -61,7 +61,7 @@ function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor 
       const kept = last.bytes.subarray(fileOffset - last.fileOffset).subarray(0, length);
       into.set(kept);
       const rest = { fileOffset: fileOffset + kept.length, into: into.subarray(kept.length) };
-      read.got = kept.length + await parts.readFile(name, rest).catch((error) => {
+      read.got = kept.length + await deps.readFile(name, rest).catch((error) => {
         throw new UnreadableFramesError(`${name}: ${error.message}`);
       });
       last = { fileOffset, bytes: into.subarray(0, read.got) };
@@ -75,7 +75,7 @@ function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor 
     usedBytes: endLocation,
     lastControl: -1,
   });
-  return new ExtentCursor(extent, { disk: { read }, key: { crc: parts.crc32c, salt } }, {
+  return new ExtentCursor(extent, { disk: { read }, key: { crc: deps.crc32c, salt } }, {
     logId,
     at,
     location,

@@ -26,7 +26,7 @@ import {
   type ReadResult,
   RecordReader,
 } from "../common/mod.ts";
-import type { LogState, StoreParts } from "../writing/mod.ts";
+import type { LogState, StoreDeps } from "../writing/mod.ts";
 import { lastJournaledControl, positionInBody, readJournaled } from "./journaled_reads.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
@@ -35,7 +35,7 @@ import { SalvageReader } from "./salvage_reader.ts";
 class StaleRead {}
 
 /** Dependencies of a {@link LogReader}. */
-type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> & {
+type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits"> & {
   disk: Pick<Disk, "read">;
   /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
   loadExtents: (log: LogState) => Promise<void> | undefined;
@@ -45,7 +45,7 @@ type ReaderParts = Pick<StoreParts, "indexes" | "journaled" | "key" | "limits"> 
 
 /** Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs. */
 export class LogReader {
-  readonly #store: ReaderParts;
+  readonly #store: ReaderDeps;
   readonly #scans = new Map<Extent, Promise<void>>();
   readonly #scanPermits = new Semaphore(SCANS_MAX);
   /** A reader that treats unreadable sectors as corrupt. Created on the first read with `treatsLostAsCorrupt`. */
@@ -54,7 +54,7 @@ export class LogReader {
   #isClosed = false;
   #onIdle = () => {};
 
-  constructor(store: ReaderParts) {
+  constructor(store: ReaderDeps) {
     this.#store = store;
   }
 

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { RecoveryParts } from "./tail_scan.ts";
+import type { RecoveryDeps } from "./tail_scan.ts";
 import { assert, type DiskFile, type Logger, MalformedError } from "../../world/mod.ts";
 import {
   alignExtent,
@@ -44,7 +44,7 @@ const PROGRESS_BYTES = 1 << 30;
 const WINDOW_BYTES = 1 << 16;
 
 /** Dependencies of the search. */
-type ContinuationWorld = RecoveryParts & {
+type ContinuationWorld = RecoveryDeps & {
   logger: Logger;
   /** Space of the cold logs, whose images list no extents. */
   coldRanges: readonly ExtentLocation[];

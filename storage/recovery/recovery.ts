@@ -52,7 +52,7 @@ import { reconcileExtents } from "./reconcile_extents.ts";
 import { findMissing } from "./missing_files.ts";
 import { findContinuation } from "./journal_continuation.ts";
 import { toCorruptRange } from "../writing/mod.ts";
-import { type RecoveryParts, type TailFinding, TailScan } from "./tail_scan.ts";
+import { type RecoveryDeps, type TailFinding, TailScan } from "./tail_scan.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
 /** Dependencies and options of recovery. */
@@ -206,7 +206,7 @@ export async function recover(
   return { image, journaled, unsyncedFrames, heldExtents, catalogCorruption, missing, report };
 }
 
-type RecoveryContext = RecoveryWorld & RecoveryParts & { cold: FoundColdLogs };
+type RecoveryContext = RecoveryWorld & RecoveryDeps & { cold: FoundColdLogs };
 
 class Recovery {
   readonly #image: StoreImage;

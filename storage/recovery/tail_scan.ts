@@ -25,7 +25,7 @@ import {
 import { UnsyncedFrames } from "./unsynced_frames.ts";
 
 /** The store components that are available during recovery. */
-export interface RecoveryParts extends FrameSource {
+export interface RecoveryDeps extends FrameSource {
   readonly files: DataFiles;
   readonly limits: StorageLimits;
 }
@@ -83,11 +83,11 @@ export class TailScan {
   /** Extents after the truncation point. Their frames may be the only evidence of the torn write. */
   readonly truncatedExtents: ExtentImage[] = [];
   readonly #log: LogImage;
-  readonly #store: RecoveryParts;
+  readonly #store: RecoveryDeps;
   readonly #at: LogPoint = { position: 0, offset: 0, payload: 0 };
   #openBatch: OpenBatch | null = null;
 
-  constructor(log: LogImage, store: RecoveryParts) {
+  constructor(log: LogImage, store: RecoveryDeps) {
     this.unsyncedFrames = new UnsyncedFrames(log.id);
     this.#log = log;
     this.#store = store;

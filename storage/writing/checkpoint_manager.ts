@@ -22,7 +22,7 @@ import type { GroupCommit } from "./group_commit.ts";
 import { type Journal, type JournalData, LINK_BYTES } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 
 /** Minimum store size, in minimum-size files, for creating files in advance. A smaller store may never need them. */
 const GROW_AHEAD_FILES_MIN = 4;
@@ -75,7 +75,7 @@ const NO_REPLAY_START: ReplayStart = { serial: 0, extent: null, bytes: 0 };
 
 /** Schedules checkpoints, starts journal epochs and frees released space. The group commit calls it after a cycle. */
 export class CheckpointManager {
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #options: CheckpointManagerOptions;
   /** The journal's last extent at the newest checkpoint. Only the older checkpoint needs the extents before it. */
   #checkpointTail: Extent | null = null;
@@ -118,7 +118,7 @@ export class CheckpointManager {
   /** The store's group commit. Set by the store after construction. */
   commit!: GroupCommit;
 
-  constructor(store: StoreParts, options: CheckpointManagerOptions) {
+  constructor(store: StoreDeps, options: CheckpointManagerOptions) {
     this.#store = store;
     this.#options = options;
     const { files } = store;
@@ -505,7 +505,7 @@ export class CheckpointManager {
       if (this.#active !== active) throw new Error("checkpoint superseded by a new journal epoch");
     };
     const pause = async () => {
-      await clock.turns.next("checkpoint");
+      await clock.scheduler.next("checkpoint");
       throwIfSuperseded();
     };
     const sync = async () => {

@@ -8,7 +8,7 @@ import { ByteWriter } from "../../world/mod.ts";
 import { CHECKPOINT_NAMES, encodeInSteps, type LazyStoreImage } from "../layout/mod.ts";
 import type { ColdStorage } from "./cold_storage.ts";
 import type { Reserve } from "./reserve.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 
 /** Extra capacity of a new encoding buffer, in bytes. It is added to 1.5 times the size of the last checkpoint. */
 const BUFFER_BYTES_MIN = 64 * 1024;
@@ -38,7 +38,7 @@ export interface CheckpointWriterOptions {
 export class CheckpointWriter {
   /** See `LogStore.observeCheckpoints()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #cold: ColdStorage;
   readonly #reserve: CheckpointWriterOptions["reserve"];
   readonly #throwIfFailed: () => void;
@@ -50,7 +50,7 @@ export class CheckpointWriter {
   #buffer: WeakRef<ByteWriter> | null = null;
 
   constructor(
-    store: StoreParts,
+    store: StoreDeps,
     { cold, throwIfFailed, reserve, sequence }: CheckpointWriterOptions,
   ) {
     this.#store = store;

@@ -27,7 +27,7 @@ import {
   type StagedFrame,
   Staging,
 } from "./staging.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 
 /** The appends, catalog records and waiters of one commit cycle. The group commit fills, commits and reuses it. */
@@ -227,7 +227,7 @@ export class CycleLayout {
   /** The in-memory frame number of each item in `data`. */
   journaled: number[] = [];
   journalMoved = false;
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
   readonly #singleLog: SingleLogWrites;
@@ -236,7 +236,7 @@ export class CycleLayout {
   /** Number of catalog records in the cycle before the layout added its own. */
   #originalRecordCount = 0;
 
-  constructor(store: StoreParts, journal: Journal, placer: ExtentPlacer) {
+  constructor(store: StoreDeps, journal: Journal, placer: ExtentPlacer) {
     this.#store = store;
     this.#journal = journal;
     this.#placer = placer;

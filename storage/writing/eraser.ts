@@ -33,7 +33,7 @@ import { isNoSpace } from "./extent_placer.ts";
 import type { GroupCommit } from "./group_commit.ts";
 import type { Journal } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 
 /** Maximum size of one zero-filling write, in bytes. It blocks the next commit. */
 const STEP_BYTES = 256 * 1024;
@@ -64,7 +64,7 @@ export interface EraserOptions {
 
 /** Erases the deleted data of one store. The store reports deletions to it, and the store's owner triggers passes. */
 export class Eraser {
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #options: EraserOptions;
   readonly #stop = new AbortController();
   /** Whether data was deleted since the last successful pass started. Initially true for a reopened store. */
@@ -84,7 +84,7 @@ export class Eraser {
   readonly #unsyncedFiles = new Set<DataFile>();
   #buffers: { zeroes: Uint8Array; read: Uint8Array } | null = null;
 
-  constructor(store: StoreParts, options: EraserOptions & { isNew: boolean }) {
+  constructor(store: StoreDeps, options: EraserOptions & { isNew: boolean }) {
     this.#store = store;
     this.#options = options;
     this.#isNeeded = !options.isNew;

@@ -16,7 +16,7 @@ import { emptyList } from "../common/mod.ts";
 import { ExtentSpaceNeeded, type FrameAllocator } from "./frame_allocator.ts";
 import type { LogState } from "./log_state.ts";
 import { type FrameOwner, NO_STAGED_FRAMES, type StagedFrame, type Staging } from "./staging.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 import { WriteList } from "./write_list.ts";
 
 /** A log whose frames were allocated in its own extents, and the state needed to undo the allocation. */
@@ -33,12 +33,12 @@ export class ExtentPlacer {
   /** The writes for all allocated frames. */
   readonly list: WriteList = new WriteList();
   readonly placements: ExtentPlacement[] = [];
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #allocator: FrameAllocator;
   /** The error of a failed file creation since {@link begin}, and the smallest request size that failed. */
   #rejection: { bytes: number; error: unknown } | null = null;
 
-  constructor(store: StoreParts, allocator: FrameAllocator) {
+  constructor(store: StoreDeps, allocator: FrameAllocator) {
     this.#store = store;
     this.#allocator = allocator;
   }

@@ -23,7 +23,7 @@ import { RECORD_HEADER_BYTES, type RecordCounts } from "../common/mod.ts";
 import type { JournalEpoch } from "./checkpoint_mark.ts";
 import type { LogState } from "./log_state.ts";
 import type { Chunk } from "./staging.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 
 /** Thrown when no data file has space. `bytes` is the preferred extent size, and `bytesMin` is the minimum. */
 export class ExtentSpaceNeeded {
@@ -58,10 +58,10 @@ interface FrameBody extends RecordCounts {
 export class FrameAllocator {
   /** Whether to accept any extent of at least `bytesMin`. Set when the disk is full. */
   acceptsSmallest = false;
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #header = new FrameHeader();
 
-  constructor(store: StoreParts) {
+  constructor(store: StoreDeps) {
     this.#store = store;
   }
 

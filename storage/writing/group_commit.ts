@@ -22,7 +22,7 @@ import type { Journal } from "./journal.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
 import type { LogState } from "./log_state.ts";
 import type { RecordMover } from "./record_mover.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 
 /** The next cycle syncs when a log has more unsynced records than this. */
 const UNSYNCED_RECORDS_MAX = 2 ** 30;
@@ -47,7 +47,7 @@ export class GroupCommit {
   readonly journaled: JournaledRecords;
   failure: Error | null = null;
   readonly failed: Promise<Error>;
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #layout: CycleLayout;
   readonly #mover: RecordMover;
   readonly #delay: CommitDelay;
@@ -88,7 +88,7 @@ export class GroupCommit {
   #syncingWritten: Promise<void> | null = null;
 
   constructor(
-    store: StoreParts,
+    store: StoreDeps,
     { checkpoints, journal, layout, mover }: {
       checkpoints: CheckpointManager;
       journal: Journal;

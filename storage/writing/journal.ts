@@ -26,7 +26,7 @@ import type { FrameAllocator } from "./frame_allocator.ts";
 import { type BlockWrite, JournalBuffer } from "./journal_buffer.ts";
 import type { LogState } from "./log_state.ts";
 import { bodyBytesOf, type BufferedRecords, type Chunk } from "./staging.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 import type { WriteList } from "./write_list.ts";
 import { zeroAhead } from "./zero_ahead.ts";
 
@@ -72,7 +72,7 @@ interface PlannedFrame {
 /** Encodes catalog and data records into journal frames, and links the journal's extents. Called by the layout. */
 export class Journal {
   readonly log: LogState;
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #allocator: FrameAllocator;
   readonly #list: WriteList;
   readonly #buffer: JournalBuffer;
@@ -83,7 +83,7 @@ export class Journal {
   #extent: Extent | null = null;
 
   constructor(
-    store: StoreParts,
+    store: StoreDeps,
     { allocator, list, log }: {
       allocator: FrameAllocator;
       list: WriteList;

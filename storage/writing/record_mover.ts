@@ -17,7 +17,7 @@ import { type ExtentPlacement, type ExtentPlacer, isNoSpace } from "./extent_pla
 import type { Journal } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import { NO_STAGED_FRAMES, Staging } from "./staging.ts";
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 
 /** Runs one move at a time, with its own buffers and placer. Called by the group commit. */
 export class RecordMover {
@@ -26,14 +26,14 @@ export class RecordMover {
   writtenBytes = 0;
   /** Whether the last slice skipped logs because there was no free space. */
   wasOutOfSpace = false;
-  readonly #store: StoreParts;
+  readonly #store: StoreDeps;
   readonly #journal: Journal;
   readonly #placer: ExtentPlacer;
   readonly #staging: Staging;
   /** The slice in flight. Never rejects. */
   #moving: Promise<{ error: unknown } | null> | null = null;
 
-  constructor(store: StoreParts, journal: Journal, placer: ExtentPlacer) {
+  constructor(store: StoreDeps, journal: Journal, placer: ExtentPlacer) {
     this.#store = store;
     this.#journal = journal;
     this.#placer = placer;

@@ -18,7 +18,7 @@
  * @module
  */
 
-import type { StoreParts } from "./store_parts.ts";
+import type { StoreDeps } from "./store_parts.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import { RESERVE_FILE } from "../layout/mod.ts";
 import { DiskFullError, hasMessages, type RecordBatch } from "../common/mod.ts";
@@ -49,7 +49,7 @@ type ReserveAccess = "critical" | "urgent";
 
 /** Owns the reserve file. The store consults it before appends, and reports disk-full errors to it. */
 export class Reserve {
-  readonly #world: Pick<StoreParts, "clock" | "disk" | "files" | "logger">;
+  readonly #world: Pick<StoreDeps, "clock" | "disk" | "files" | "logger">;
   readonly #options: ReserveOptions | null;
   /** Size of the file in bytes, or 0 if it does not exist. */
   #heldBytes = 0;
@@ -67,7 +67,7 @@ export class Reserve {
 
   /** With `null` options, no space is reserved and no append is rejected. */
   constructor(
-    world: Pick<StoreParts, "clock" | "disk" | "files" | "logger">,
+    world: Pick<StoreDeps, "clock" | "disk" | "files" | "logger">,
     options: ReserveOptions | null,
   ) {
     this.#world = world;

@@ -11,7 +11,7 @@ import type { JournaledRecords } from "./journaled_records.ts";
 import type { ChunkPool } from "./staging.ts";
 
 /** A store's injected environment and shared state. */
-export interface StoreParts {
+export interface StoreDeps {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;

@@ -31,7 +31,7 @@ const PAUSE_MS_MAX = 9000;
 export type MemberClient = Pick<KafkaConnection, "ask" | "close">;
 
 /** Options and dependencies of {@link GroupMembers}. */
-export interface GroupMembersParts {
+export interface GroupMembersDeps {
   readonly members: number;
   /** The subscribed topic, and its number of partitions. */
   readonly topic: string;
@@ -75,14 +75,14 @@ const DEFINITE_REJECTIONS: ReadonlySet<number> = new Set(
 /** Runs all members of one group, and owns their history. */
 export class GroupMembers {
   readonly history: GroupHistory;
-  readonly #parts: GroupMembersParts;
+  readonly #deps: GroupMembersDeps;
   #isRunning = true;
   #isCalm = false;
   #running = 0;
 
-  constructor(parts: GroupMembersParts) {
-    this.#parts = parts;
-    this.history = new GroupHistory((message) => parts.onFailure(`group: ${message}`));
+  constructor(deps: GroupMembersDeps) {
+    this.#deps = deps;
+    this.history = new GroupHistory((message) => deps.onFailure(`group: ${message}`));
   }
 
   /** Number of members that are still running, including the watcher. */
@@ -91,18 +91,18 @@ export class GroupMembers {
   }
 
   start(): void {
-    for (let i = 1; i <= this.#parts.members; i++) this.#run(`m${i}`);
-    if (this.#parts.members > 0) this.#watch();
+    for (let i = 1; i <= this.#deps.members; i++) this.#run(`m${i}`);
+    if (this.#deps.members > 0) this.#watch();
   }
 
   /** Fetches committed offsets continuously, because the next commit may soon overwrite an incorrect one. */
   async #watch(): Promise<void> {
-    const { clock, thinkMsMax } = this.#parts;
-    const random = this.#parts.random.fork("watcher");
+    const { clock, thinkMsMax } = this.#deps;
+    const random = this.#deps.random.fork("watcher");
     this.#running++;
     while (this.#isRunning) {
       await sleep(clock, random.between(0, this.#isCalm ? CALM_MS_MAX : thinkMsMax));
-      const partition = random.below(this.#parts.partitions);
+      const partition = random.below(this.#deps.partitions);
       await this.read("watcher", partition, random).catch(() => {});
     }
     this.#running--;
@@ -110,11 +110,11 @@ export class GroupMembers {
 
   /** Fetches a partition's committed offset from a random node, and checks it. */
   async read(name: string, partition: number, random: SeededRandom): Promise<FoundCommit> {
-    const { clock, connect, hosts, onResponse } = this.#parts;
+    const { clock, connect, hosts, onResponse } = this.#deps;
     const client = await connect(name, random.pick(hosts));
     try {
       const startMs = clock.nowMs();
-      const topics = [{ name: this.#parts.topic, partitionIndexes: [partition] }];
+      const topics = [{ name: this.#deps.topic, partitionIndexes: [partition] }];
       const answer = await client.ask("OffsetFetch", 5, { groupId: GROUP, topics });
       mustSucceed(answer);
       const { committedOffset: offset, metadata } = answer.topics![0]!.partitions[0]!;
@@ -129,7 +129,7 @@ export class GroupMembers {
 
   /** Whether every partition has had a commit since `sinceMs`. */
   hasProgressed(sinceMs: number): boolean {
-    return this.history.hasProgressed(this.#parts.partitions, sinceMs);
+    return this.history.hasProgressed(this.#deps.partitions, sinceMs);
   }
 
   /** Stops the random crashes and pauses. */
@@ -142,12 +142,12 @@ export class GroupMembers {
   }
 
   async #run(name: string): Promise<void> {
-    const random = this.#parts.random.fork(name);
+    const random = this.#deps.random.fork(name);
     this.#running++;
     for (let life = 1; this.#isRunning; life++) {
-      const member = new Member(`${name}.${life}`, { ...this.#parts, random }, this);
+      const member = new Member(`${name}.${life}`, { ...this.#deps, random }, this);
       await member.live();
-      await sleep(this.#parts.clock, random.between(0, this.#isCalm ? RECONNECT_MS : 1000));
+      await sleep(this.#deps.clock, random.between(0, this.#isCalm ? RECONNECT_MS : 1000));
     }
     this.#running--;
   }
@@ -167,7 +167,7 @@ type Positions = Map<number, { next: number; since: number }>;
 /** One member, from its first request until it leaves or crashes. */
 class Member {
   readonly #name: string;
-  readonly #parts: GroupMembersParts;
+  readonly #deps: GroupMembersDeps;
   readonly #group: GroupMembers;
   #coordinator: (MemberClient & { host: string }) | null = null;
   #id = "";
@@ -178,14 +178,14 @@ class Member {
   #former = { memberId: "", generationId: -1 };
   #topicId = "";
 
-  constructor(name: string, parts: GroupMembersParts, group: GroupMembers) {
+  constructor(name: string, deps: GroupMembersDeps, group: GroupMembers) {
     this.#name = name;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#group = group;
   }
 
   async live(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     let isJoined = false;
     while (!this.#isOver && this.#group.isRunning) {
       try {
@@ -207,7 +207,7 @@ class Member {
   }
 
   get #isClassic(): boolean {
-    return this.#parts.protocol === "classic";
+    return this.#deps.protocol === "classic";
   }
 
   #disconnect(): void {
@@ -216,7 +216,7 @@ class Member {
   }
 
   async #find(): Promise<MemberClient & { host: string }> {
-    const { connect, hosts, random } = this.#parts;
+    const { connect, hosts, random } = this.#deps;
     const client = await connect(this.#name, random.pick(hosts));
     try {
       const found = await client.ask("FindCoordinator", 2, { key: GROUP });
@@ -234,7 +234,7 @@ class Member {
   }
 
   async #join(): Promise<void> {
-    const { onResponse, random } = this.#parts;
+    const { onResponse, random } = this.#deps;
     const coordinator = this.#coordinator ??= await this.#find();
     const request = {
       groupId: GROUP,
@@ -253,8 +253,8 @@ class Member {
     this.#id = joined.memberId;
     this.#generation = joined.generationId;
     // Randomize the assignment, so that two assignments for one generation would differ.
-    const shift = random.below(this.#parts.partitions * this.#parts.members);
-    const partitions = Array.from({ length: this.#parts.partitions }, (_, i) => i);
+    const shift = random.below(this.#deps.partitions * this.#deps.members);
+    const partitions = Array.from({ length: this.#deps.partitions }, (_, i) => i);
     const synced = await coordinator.ask("SyncGroup", 3, {
       ...this.#identity,
       assignments: joined.members.map(({ memberId }, i) => ({
@@ -276,20 +276,20 @@ class Member {
   /** Simulates an application that processes messages in another thread, and commits after losing its partitions. */
   async #commitLate(before: { generationId: number; memberId: string; positions: Positions }) {
     for (const [partition, { next, since }] of before.positions) {
-      if (!this.#parts.random.chance(0.3)) continue;
+      if (!this.#deps.random.chance(0.3)) continue;
       await this.#commit({ ...before, partition, offset: next, since });
     }
   }
 
   async #take(partition: number): Promise<void> {
     const since = this.#generation;
-    const { offset } = await this.#group.read(this.#name, partition, this.#parts.random);
+    const { offset } = await this.#group.read(this.#name, partition, this.#deps.random);
     this.#positions.set(partition, { next: Math.max(0, offset), since });
   }
 
   async #beginEpochs(): Promise<void> {
     // If the response with a coordinator-assigned id is lost, that member stays until its session expires.
-    if (this.#parts.isSteady) this.#id ||= this.#name;
+    if (this.#deps.isSteady) this.#id ||= this.#name;
     this.#generation = 0;
     this.#positions = new Map();
     await this.#followEpoch(this.#coordinator ??= await this.#find());
@@ -297,7 +297,7 @@ class Member {
 
   /** Sends a KIP-848 heartbeat. The response may revoke or assign partitions. */
   async #followEpoch(coordinator: MemberClient): Promise<void> {
-    const { onResponse } = this.#parts;
+    const { onResponse } = this.#deps;
     const before = this.#identity;
     const owned = [{ topicId: this.#topicId, partitions: [...this.#positions.keys()] }];
     const answer = await coordinator.ask("ConsumerGroupHeartbeat", 0, {
@@ -305,7 +305,7 @@ class Member {
       memberId: this.#id,
       memberEpoch: this.#generation,
       rebalanceTimeoutMs: REBALANCE_MS,
-      subscribedTopicNames: [this.#parts.topic],
+      subscribedTopicNames: [this.#deps.topic],
       topicPartitions: this.#positions.size === 0 ? [] : owned,
     });
     const { assignment, errorCode, memberEpoch } = answer;
@@ -337,7 +337,7 @@ class Member {
 
   /** Processes messages and commits offsets, until an error occurs or the member stops. */
   async #work(): Promise<void> {
-    const { clock, random, thinkMsMax } = this.#parts;
+    const { clock, random, thinkMsMax } = this.#deps;
     while (this.#group.isRunning && !this.#isOver) {
       await sleep(clock, random.between(0, this.#group.isCalm ? CALM_MS_MAX : thinkMsMax));
       const coordinator = this.#coordinator ??= await this.#find();
@@ -361,9 +361,9 @@ class Member {
   }
 
   async #maybeMisbehave(coordinator: MemberClient): Promise<void> {
-    const { clock, onResponse, random } = this.#parts;
+    const { clock, onResponse, random } = this.#deps;
     const what = random.below(150);
-    if (this.#parts.isSteady && what <= 2) return;
+    if (this.#deps.isSteady && what <= 2) return;
     if (what === 0) await this.#leave(coordinator);
     else if (what === 1) {
       onResponse(this.#name, "dies");
@@ -377,7 +377,7 @@ class Member {
 
   async #leave(coordinator: MemberClient): Promise<void> {
     this.#isOver = true;
-    this.#parts.onResponse(this.#name, "leaves");
+    this.#deps.onResponse(this.#name, "leaves");
     const member = { groupId: GROUP, memberId: this.#id };
     if (this.#isClassic) {
       await coordinator.ask("LeaveGroup", 3, { groupId: GROUP, members: [member] });
@@ -396,7 +396,7 @@ class Member {
       since: number;
     },
   ): Promise<{ errorCode: number }> {
-    const { clock, onResponse, random } = this.#parts;
+    const { clock, onResponse, random } = this.#deps;
     const { history } = this.#group;
     const { ask, close, host } = this.#coordinator!;
     const begun = { partition, offset, generation: since, coordinator: host };
@@ -411,7 +411,7 @@ class Member {
       groupId: GROUP,
       memberId,
       generationIdOrMemberEpoch: generationId,
-      topics: [{ name: this.#parts.topic, partitions: [place] }],
+      topics: [{ name: this.#deps.topic, partitions: [place] }],
     }).catch((error) => {
       onResponse(this.#name, `${commit.id} failed without a response`);
       history.end(commit, "unknown", clock.nowMs());

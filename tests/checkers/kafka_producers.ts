@@ -30,7 +30,7 @@ const BATCHES_PER_CONNECTION_MAX = 40;
 export type ProducerClient = Pick<KafkaConnection, "ask" | "close" | "together">;
 
 /** Options and dependencies of {@link KafkaProducers}. */
-export interface KafkaProducersParts {
+export interface KafkaProducersDeps {
   /** Number of producers. Every third one is not idempotent. */
   producers: number;
   /** Maximum delay between two batches, in milliseconds. */
@@ -82,15 +82,15 @@ export interface StoredBatches {
 
 /** Runs all Kafka producers of one test, and records the batches that they send. */
 export class KafkaProducers {
-  readonly #parts: KafkaProducersParts;
+  readonly #deps: KafkaProducersDeps;
   readonly #producers: Producer[] = [];
   readonly #sent: SentBatch[] = [];
   #connections = 0;
   #isProducing = true;
   #running = 0;
 
-  constructor(parts: KafkaProducersParts) {
-    this.#parts = parts;
+  constructor(deps: KafkaProducersDeps) {
+    this.#deps = deps;
   }
 
   /** Number of producers that are still running. */
@@ -105,7 +105,7 @@ export class KafkaProducers {
   }
 
   start(): void {
-    for (let i = 1; i <= this.#parts.producers; i++) {
+    for (let i = 1; i <= this.#deps.producers; i++) {
       const isIdempotent = i % 3 !== 0;
       const name = isIdempotent ? `i${i}` : `k${i}`;
       const producer = { name, isIdempotent, id: -1n, next: 0, batches: [], settled: 0 };
@@ -175,7 +175,7 @@ export class KafkaProducers {
   }
 
   async #run(producer: Producer): Promise<void> {
-    const { clock, connect, random } = this.#parts;
+    const { clock, connect, random } = this.#deps;
     const own = random.fork(producer.name);
     this.#running++;
     while (this.#isProducing || producer.settled < producer.batches.length) {
@@ -193,7 +193,7 @@ export class KafkaProducers {
 
   /** Resends unacknowledged batches and then sends new ones, until an error occurs or the connection closes. */
   async #produce(producer: Producer, connection: Connection, random: SeededRandom): Promise<void> {
-    const { clock, thinkMsMax } = this.#parts;
+    const { clock, thinkMsMax } = this.#deps;
     const { client } = connection;
     if (producer.isIdempotent && producer.id < 0n) {
       const request = { transactionalId: null };
@@ -226,7 +226,7 @@ export class KafkaProducers {
     connection: Connection,
     random: SeededRandom,
   ): Promise<void> {
-    const { clock, thinkMsMax } = this.#parts;
+    const { clock, thinkMsMax } = this.#deps;
     const part = { connection: connection.number, messages: 1 };
     while (this.#isProducing && !connection.hasFailed) {
       await Promise.all(
@@ -257,7 +257,7 @@ export class KafkaProducers {
       timestampMs: batch.number,
     });
     const what = `${producer.name}: ${textOf(batch)}`;
-    const { onResponse, onFailure } = this.#parts;
+    const { onResponse, onFailure } = this.#deps;
     let answer: { errorCode: number; errorMessage?: string | null; baseOffset: number };
     try {
       const response = await connection.client.ask("Produce", 8, {
@@ -279,7 +279,7 @@ export class KafkaProducers {
       if ((batch.offset ?? baseOffset) !== baseOffset) {
         onFailure(`${what} is at ${baseOffset}, and was at ${batch.offset}`);
       }
-      if (baseOffset + batch.messages > (this.#parts.highWatermark?.() ?? Infinity)) {
+      if (baseOffset + batch.messages > (this.#deps.highWatermark?.() ?? Infinity)) {
         onFailure(`${what} is acknowledged before it is committed`);
       }
       batch.offset = baseOffset;

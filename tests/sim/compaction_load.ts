@@ -46,7 +46,7 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 /** Dependencies of {@link CompactionLoad}. */
-export interface CompactionLoadParts {
+export interface CompactionLoadDeps {
   clock: SimClock;
   network: SimNetwork;
   random: SeededRandom;
@@ -70,7 +70,7 @@ interface SentBatch {
 
 /** Runs the clients of the compacted topic in one simulation, and records their results. */
 export class CompactionLoad {
-  readonly #parts: CompactionLoadParts;
+  readonly #deps: CompactionLoadDeps;
   readonly #keys: number;
   /** Produced batches, by the number that represents their first value in the ground truth. */
   readonly #sent = new Map<number, SentBatch>();
@@ -85,10 +85,10 @@ export class CompactionLoad {
   #running = 0;
   #isStopped = false;
 
-  constructor(parts: CompactionLoadParts) {
-    this.#parts = parts;
-    this.#keys = parts.random.pick([3, 8, 25]);
-    this.#firstDrives = parts.machines.map(({ drive }) => drive);
+  constructor(deps: CompactionLoadDeps) {
+    this.#deps = deps;
+    this.#keys = deps.random.pick([3, 8, 25]);
+    this.#firstDrives = deps.machines.map(({ drive }) => drive);
   }
 
   /** Number of clients that are still running. */
@@ -97,7 +97,7 @@ export class CompactionLoad {
   }
 
   async register(): Promise<void> {
-    const { clock, machines, random, tombstoneMs } = this.#parts;
+    const { clock, machines, random, tombstoneMs } = this.#deps;
     const settings = {
       "cleanup.policy": "compact",
       "delete.retention.ms": `${tombstoneMs}`,
@@ -113,7 +113,7 @@ export class CompactionLoad {
   }
 
   start(): void {
-    const { random } = this.#parts;
+    const { random } = this.#deps;
     // The only idempotent producer may be idle for a long time, so that its state is in an old segment.
     this.#run(
       "w1",
@@ -124,7 +124,7 @@ export class CompactionLoad {
       this.#run(name, async (own) => {
         while (!this.#isStopped) {
           await this.#readAll(own, { pauseMs, isOver: () => this.#isStopped });
-          await sleep(this.#parts.clock, own.between(0, 900));
+          await sleep(this.#deps.clock, own.between(0, 900));
         }
       });
     }
@@ -141,7 +141,7 @@ export class CompactionLoad {
   onEvent(event: TraceEvent): void {
     if (event.kind !== "learn" || event.index <= this.#index) return;
     const { command, index, isDone } = event;
-    const { machines, onFailure } = this.#parts;
+    const { machines, onFailure } = this.#deps;
     this.#index = index;
     if (!isDone || !("partition" in command) || command.partition !== TABLE_TOPIC) return;
     if (logStartOffsetOf(this.#partition) > this.#trimmedBefore) {
@@ -166,8 +166,8 @@ export class CompactionLoad {
 
   /** Checks after the faults that compaction completes, and that consumers received the correct messages. */
   async finish(): Promise<void> {
-    const { clock, machines, onFailure, tombstoneMs } = this.#parts;
-    const random = this.#parts.random.fork("last");
+    const { clock, machines, onFailure, tombstoneMs } = this.#deps;
+    const random = this.#deps.random.fork("last");
     // The partition ends with a tombstone, in a segment that is sealed by its age.
     const last = this.#newBatch(random, { isIdempotent: false, last: { key: "k0", value: null } });
     await this.#send(random, last, {});
@@ -203,12 +203,12 @@ export class CompactionLoad {
   }
 
   get #partition(): PartitionInfo {
-    return this.#parts.groundTruth.state.partitions.get(TABLE_TOPIC)!;
+    return this.#deps.groundTruth.state.partitions.get(TABLE_TOPIC)!;
   }
 
   /** Returns the records that leaders have appended, by offset. */
   #written(): Written[] {
-    const { groundTruth, onFailure } = this.#parts;
+    const { groundTruth, onFailure } = this.#deps;
     const { segments } = groundTruth.currentOf(TABLE_TOPIC)!;
     const entries = segments.flatMap(({ baseOffset, committed, records }, i) => {
       const end = segments[i + 1]?.baseOffset ?? baseOffset + committed.entries;
@@ -233,7 +233,7 @@ export class CompactionLoad {
 
   async #run(name: string, work: (random: SeededRandom) => Promise<void>): Promise<void> {
     this.#running++;
-    await work(this.#parts.random.fork(name));
+    await work(this.#deps.random.fork(name));
     this.#running--;
   }
 
@@ -245,7 +245,7 @@ export class CompactionLoad {
     for (let sequence = 0; !this.#isStopped;) {
       const batch = this.#newBatch(random, { isIdempotent });
       await this.#send(random, batch, { producerId, sequence });
-      await sleep(this.#parts.clock, random.between(0, pauseMs));
+      await sleep(this.#deps.clock, random.between(0, pauseMs));
       // Simulates a lost response.
       if (isIdempotent && random.chance(0.5)) {
         await this.#send(random, batch, { producerId, sequence });
@@ -281,7 +281,7 @@ export class CompactionLoad {
             broker.openAppends().append(TABLE_TOPIC, records, { transactionalId, mayAdd: true }),
         );
         sequence += batch.rows.length;
-        await sleep(this.#parts.clock, random.between(0, 600));
+        await sleep(this.#deps.clock, random.between(0, 600));
       }
       const ending = producer;
       producer = await this.#insist(
@@ -293,13 +293,13 @@ export class CompactionLoad {
 
   /** Looks up the latest values of keys on a random node, as an HTTP handler does. */
   async #askForKeys(random: SeededRandom): Promise<void> {
-    const { clock, groundTruth } = this.#parts;
+    const { clock, groundTruth } = this.#deps;
     while (!this.#isStopped) {
       await sleep(clock, random.between(0, 500));
       const key = `k${random.below(this.#keys)}`;
       const response = await administer(
         clock,
-        random.pick(this.#parts.machines),
+        random.pick(this.#deps.machines),
         async (broker) => {
           const { stable } = await broker.offsets(TABLE_TOPIC);
           return { stable, ...await broker.tables.newest(TABLE_TOPIC, ENCODER.encode(key)) };
@@ -315,7 +315,7 @@ export class CompactionLoad {
 
   /** Retries a call on random nodes until one responds. */
   async #insist<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T> {
-    const { clock, machines, transcript } = this.#parts;
+    const { clock, machines, transcript } = this.#deps;
     for (;; await sleep(clock, RETRY_MS)) {
       try {
         return await administer(clock, random.pick(machines), call);
@@ -336,7 +336,7 @@ export class CompactionLoad {
       const key = `k${random.below(random.chance(0.9) ? this.#keys : 10 * this.#keys)}`;
       return { key, value: i > 0 && random.chance(0.3) ? null : value };
     }).concat(last ?? []);
-    const batch = { rows, isIdempotent, sentMs: this.#parts.clock.nowMs(), offset: null };
+    const batch = { rows, isIdempotent, sentMs: this.#deps.clock.nowMs(), offset: null };
     this.#sent.set(recordOf(rows[0]!.value!), batch);
     return batch;
   }
@@ -358,12 +358,12 @@ export class CompactionLoad {
       const result = response?.responses[0]?.partitionResponses[0];
       if (result?.errorCode === ERROR_CODES.NONE) {
         batch.offset ??= result.baseOffset;
-        return this.#parts.transcript.add(
+        return this.#deps.transcript.add(
           "table",
           `${batch.rows[0]!.value} at ${result.baseOffset}`,
         );
       }
-      await sleep(this.#parts.clock, RETRY_MS);
+      await sleep(this.#deps.clock, RETRY_MS);
     }
   }
 
@@ -372,7 +372,7 @@ export class CompactionLoad {
     random: SeededRandom,
     { isOver, pauseMs }: { pauseMs: number; isOver: () => boolean },
   ): Promise<Pass> {
-    const { clock, groundTruth } = this.#parts;
+    const { clock, groundTruth } = this.#deps;
     const pass: FetchResult[] = [];
     this.#passes.push(pass);
     for (let offset = logStartOffsetOf(this.#partition); !isOver();) {
@@ -408,7 +408,7 @@ export class CompactionLoad {
     start: number,
     aborted: readonly { producerId: bigint; firstOffset: number }[],
   ): Pick<FetchResult, "end" | "rows"> {
-    const { onFailure } = this.#parts;
+    const { onFailure } = this.#deps;
     const rows = new Map<number, Row>();
     let end = start;
     for (const batch of batchesIn(records)) {
@@ -436,7 +436,7 @@ export class CompactionLoad {
   }
 
   async #trim(random: SeededRandom): Promise<void> {
-    const { clock, machines } = this.#parts;
+    const { clock, machines } = this.#deps;
     while (!this.#isStopped) {
       await sleep(clock, random.between(0, 1500));
       // The base offset of a segment that compaction may be about to merge with its predecessor.
@@ -455,9 +455,9 @@ export class CompactionLoad {
     random: SeededRandom,
     ask: (client: SimKafkaClient) => Promise<T>,
   ): Promise<T | null> {
-    const { host } = random.pick(this.#parts.machines);
+    const { host } = random.pick(this.#deps.machines);
     try {
-      const client = await SimKafkaClient.connect(this.#parts, "table", host);
+      const client = await SimKafkaClient.connect(this.#deps, "table", host);
       return await ask(client).finally(() => client.close());
     } catch {
       return null;

@@ -224,7 +224,7 @@ Deno.test("HTTP skips a large gap in a few reads, in both directions", async () 
         places: new Map([[0, isBackward ? 5002 : 0]]),
         isBackward,
         filter: null,
-        turns: clock.turns,
+        scheduler: clock.scheduler,
         decompression: new DecompressionBudget(clock),
       });
       const found: number[] = [];

@@ -25,7 +25,7 @@ const DOWN_MS = 250;
 const WARM_UP_MS = 150;
 
 /** Dependencies of a scenario. */
-export interface StepParts {
+export interface StepDeps {
   clock: SimClock;
   transcript: Transcript;
   machines: readonly Machine[];
@@ -40,7 +40,7 @@ interface CrashScenario {
   opensAt: MethodName | null;
   windowMs: number;
   /** Runs the scenario. Steps count only after it has called `arm()`. */
-  run: (crasher: StepCrasher, parts: StepParts) => Promise<void>;
+  run: (crasher: StepCrasher, deps: StepDeps) => Promise<void>;
 }
 
 const NO_FAULTS: Shape = {
@@ -193,14 +193,14 @@ export function shapeOf(name: CrashScenarioName): Shape {
 /** Counts steps, and crashes the node that executes the step selected by the seed. */
 export class StepCrasher {
   readonly #scenario: CrashScenario;
-  readonly #parts: StepParts;
+  readonly #deps: StepDeps;
   #isArmed = false;
   #openedMs: number | null = null;
   #steps = 0;
 
-  constructor(name: CrashScenarioName, parts: StepParts) {
+  constructor(name: CrashScenarioName, deps: StepDeps) {
     this.#scenario = CRASH_SCENARIOS[name];
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Number of steps counted so far. */
@@ -209,8 +209,8 @@ export class StepCrasher {
   }
 
   async run(): Promise<void> {
-    await sleep(this.#parts.clock, WARM_UP_MS);
-    await this.#scenario.run(this, this.#parts);
+    await sleep(this.#deps.clock, WARM_UP_MS);
+    await this.#scenario.run(this, this.#deps);
   }
 
   arm(): void {
@@ -220,7 +220,7 @@ export class StepCrasher {
   /** Called before `machine` sends a message or changes its disk. */
   onStep(machine: Machine, label: string): void {
     if (!this.#isArmed || machine.state === "off") return;
-    const { clock, transcript, seed } = this.#parts;
+    const { clock, transcript, seed } = this.#deps;
     const { opensAt, windowMs } = this.#scenario;
     const isOpening = opensAt === null || label.split(" ").includes(opensAt);
     if (this.#openedMs === null && isOpening) this.#openedMs = clock.nowMs();

@@ -26,7 +26,7 @@ const DRAIN_DEPTH = 32;
 const DRAIN_ROUNDS = 8;
 
 /** Dependencies of {@link FinalReaders}. */
-export interface FinalReadersParts {
+export interface FinalReadersDeps {
   clock: SimClock;
   network: SimNetwork;
   shape: Shape;
@@ -41,27 +41,27 @@ export interface FinalReadersParts {
 
 /** Performs the final reads. The simulation calls it after the faults end and all other clients stop. */
 export class FinalReaders {
-  readonly #parts: FinalReadersParts;
+  readonly #deps: FinalReadersDeps;
   readonly #reader: OffsetReader;
 
-  constructor(parts: FinalReadersParts) {
-    this.#parts = parts;
-    this.#reader = new OffsetReader({ ...parts, isReading: () => true }, parts.workload);
+  constructor(deps: FinalReadersDeps) {
+    this.#deps = deps;
+    this.#reader = new OffsetReader({ ...deps, isReading: () => true }, deps.workload);
   }
 
   /** Reads all topics through each node, and checks that a new message wakes a long poll on every node. */
   async wakeAll(): Promise<void> {
     const reader = this.#reader;
-    for (const topic of this.#parts.shape.topics) {
-      for (const machine of this.#parts.machines) {
+    for (const topic of this.#deps.shape.topics) {
+      for (const machine of this.#deps.machines) {
         await this.#readThrough(reader, { topic, machine });
       }
       const next = (await this.#endOf(reader, topic))?.next;
       if (next === undefined) continue;
-      const waits = this.#parts.machines.map((machine) =>
+      const waits = this.#deps.machines.map((machine) =>
         this.#awaitEntry(machine, { topic, offset: next })
       );
-      await sleep(this.#parts.clock, 2 * this.#parts.shape.latencyMs.max + 1);
+      await sleep(this.#deps.clock, 2 * this.#deps.shape.latencyMs.max + 1);
       await this.#append(topic);
       await Promise.all(waits);
     }
@@ -72,8 +72,8 @@ export class FinalReaders {
     { host }: Machine,
     { offset, topic }: { topic: string; offset: number },
   ): Promise<void> {
-    const { clock, onFailure } = this.#parts;
-    using client = await SimKafkaClient.connect(this.#parts, "waker", host);
+    const { clock, onFailure } = this.#deps;
+    using client = await SimKafkaClient.connect(this.#deps, "waker", host);
     const request = { topic, reader: "waker", offset, options: { waitMs: WAKE_MS } };
     for (const startMs = clock.nowMs();;) {
       const fetched = await this.#reader.fetch(client, request);
@@ -90,11 +90,11 @@ export class FinalReaders {
    */
   async #append(topic: string): Promise<void> {
     for (;;) {
-      const client = await this.#connect("waker", this.#parts.machines[0]!);
-      const outcome = await this.#parts.workload.put(client, { topic, writer: "waker", bytes: 0 });
+      const client = await this.#connect("waker", this.#deps.machines[0]!);
+      const outcome = await this.#deps.workload.put(client, { topic, writer: "waker", bytes: 0 });
       client.close();
       if (outcome === "ok") return;
-      await sleep(this.#parts.clock, APPEND_RETRY_MS);
+      await sleep(this.#deps.clock, APPEND_RETRY_MS);
     }
   }
 
@@ -103,9 +103,9 @@ export class FinalReaders {
     topic: string,
   ): Promise<{ first: number; next: number } | null> {
     using client = await SimKafkaClient.connect(
-      this.#parts,
+      this.#deps,
       "waker",
-      this.#parts.machines[0]!.host,
+      this.#deps.machines[0]!.host,
     );
     return await reader.offsets(client, topic);
   }
@@ -115,17 +115,17 @@ export class FinalReaders {
     reader: OffsetReader,
     { topic, machine }: { topic: string; machine: Machine },
   ): Promise<void> {
-    using client = await SimKafkaClient.connect(this.#parts, "waker", machine.host);
+    using client = await SimKafkaClient.connect(this.#deps, "waker", machine.host);
     const { first, next } = await reader.offsets(client, topic) ?? { first: 0, next: 0 };
     for (let offset = first; offset < next;) {
       const fetched = await reader.fetch(client, { topic, reader: "waker", offset, options: {} });
       const status = fetched?.status, isOutOfRange = status === "OFFSET_OUT_OF_RANGE";
-      if (status !== "records") await sleep(this.#parts.clock, 20);
+      if (status !== "records") await sleep(this.#deps.clock, 20);
       // Messages outside the retention limits can be deleted at any time.
-      const isTrimmed = isOutOfRange && offset < this.#parts.knownHighWatermarks.firstOf(topic);
+      const isTrimmed = isOutOfRange && offset < this.#deps.knownHighWatermarks.firstOf(topic);
       if (fetched === null || isTrimmed) return await this.#readThrough(reader, { topic, machine });
       if (status === "end" || isOutOfRange) {
-        this.#parts.onFailure(`${topic} goes from ${first} to ${next}, and ${offset} is ${status}`);
+        this.#deps.onFailure(`${topic} goes from ${first} to ${next}, and ${offset} is ${status}`);
       }
       offset = fetched.nextOffset;
     }
@@ -133,14 +133,14 @@ export class FinalReaders {
 
   /** Consumes the remainder of each topic, round-robin across the nodes. */
   async drain(): Promise<void> {
-    for (const topic of this.#parts.shape.topics) {
-      for (let n = 0, empty = 0; empty < this.#parts.machines.length; n++) {
-        const machine = this.#parts.machines[n % this.#parts.machines.length]!;
+    for (const topic of this.#deps.shape.topics) {
+      for (let n = 0, empty = 0; empty < this.#deps.machines.length; n++) {
+        const machine = this.#deps.machines[n % this.#deps.machines.length]!;
         try {
           const client = await this.#connect("drainer", machine);
           let outcome = "ok";
           for (let i = 0; i < DRAIN_ROUNDS && outcome === "ok"; i++) {
-            const take = () => this.#parts.workload.take(client, { topic, reader: "drainer" });
+            const take = () => this.#deps.workload.take(client, { topic, reader: "drainer" });
             const takes = await Promise.all(
               client.together(() => Array.from({ length: DRAIN_DEPTH }, take)),
             );
@@ -150,15 +150,15 @@ export class FinalReaders {
           if (outcome === "empty") empty++;
           else empty = 0;
           // Avoids a flood of errors while a node is unavailable.
-          if (outcome !== "empty" && outcome !== "ok") await sleep(this.#parts.clock, 20);
+          if (outcome !== "empty" && outcome !== "ok") await sleep(this.#deps.clock, 20);
         } catch {
-          await sleep(this.#parts.clock, 20);
+          await sleep(this.#deps.clock, 20);
         }
       }
     }
   }
 
   #connect(from: string, machine: Machine): Promise<SimClient> {
-    return SimClient.connect(this.#parts, from, machine.host);
+    return SimClient.connect(this.#deps, from, machine.host);
   }
 }

@@ -107,7 +107,7 @@ Deno.test("Searches in large messages and batches yield to the event loop, and f
   }
   await write("t", ["long"], `${"a".repeat(1_000_000)}needle`);
   let turns = 0;
-  const scheduler = Object.getPrototypeOf(clock.turns) as typeof clock.turns;
+  const scheduler = Object.getPrototypeOf(clock.scheduler) as typeof clock.scheduler;
   using _spy = spyOn(
     scheduler,
     "next",

@@ -15,7 +15,7 @@ import { type FaultName, isSynced, replicationFactorMin, type Shape } from "./sh
 import type { Transcript } from "./transcript.ts";
 
 /** Dependencies of {@link Nemesis}. */
-export interface NemesisParts {
+export interface NemesisDeps {
   clock: SimClock;
   network: SimNetwork;
   random: SeededRandom;
@@ -48,7 +48,7 @@ const POLL_MS = 100;
 
 /** Selects and injects random faults. The simulation starts it, and stops it at the end of the fault phase. */
 export class Nemesis {
-  readonly #parts: NemesisParts;
+  readonly #parts: NemesisDeps;
   readonly #random: SeededRandom;
   readonly #counts = new Map<string, number>();
   readonly #corruption: DiskCorruption;
@@ -63,7 +63,7 @@ export class Nemesis {
   /** Whether a loss of unsynced messages may still be unrepaired. */
   #hasLost = false;
 
-  constructor(parts: NemesisParts) {
+  constructor(parts: NemesisDeps) {
     this.#parts = parts;
     this.#random = parts.random;
     this.#corruption = new DiskCorruption(parts.random.fork("rot"));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../helpers/fake.ts";
 import { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine, MachineState } from "./machine.ts";
-import { Nemesis, type NemesisParts } from "./nemesis.ts";
+import { Nemesis, type NemesisDeps } from "./nemesis.ts";
 import { drawShape } from "./draw_shape.ts";
 import type { FaultName } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
@@ -35,7 +35,7 @@ async function nemesisOf(fault: FaultName) {
   const random = new SeededRandom("nemesis");
   const shape = drawShape(random.fork("shape"), { scenario: null });
   const machine = new StoppingMachine();
-  const parts = {
+  const deps = {
     clock,
     random,
     network: new SimNetwork(clock, random.fork("network"), { latencyMsMin: 1, latencyMsMax: 1 }),
@@ -44,7 +44,7 @@ async function nemesisOf(fault: FaultName) {
     machines: [fake<Machine>(machine)],
     isWhole: () => true,
   };
-  const nemesis = new Nemesis(fake<NemesisParts>(parts));
+  const nemesis = new Nemesis(fake<NemesisDeps>(deps));
   await clock.settle(nemesis.run());
   nemesis.end();
   await clock.runFor(1);

@@ -28,7 +28,7 @@ const STALE_METADATA: ReadonlySet<string> = new Set<ErrorName>([
 ]);
 
 /** Dependencies of {@link OffsetReader}. */
-export interface OffsetReaderParts {
+export interface OffsetReaderDeps {
   clock: SimClock;
   shape: Shape;
   transcript: Transcript;
@@ -58,14 +58,14 @@ export interface FetchRequest {
 
 /** One consumer. It keeps its positions across connections. */
 export class OffsetReader {
-  readonly #parts: OffsetReaderParts;
+  readonly #deps: OffsetReaderDeps;
   readonly #notes: ConsumerRecords;
   /** The next offset by topic name. */
   readonly #positions = new Map<string, number>();
   #connections = 0;
 
-  constructor(parts: OffsetReaderParts, notes: ConsumerRecords) {
-    this.#parts = parts;
+  constructor(deps: OffsetReaderDeps, notes: ConsumerRecords) {
+    this.#deps = deps;
     this.#notes = notes;
   }
 
@@ -74,7 +74,7 @@ export class OffsetReader {
     client: SimKafkaClient,
     { random, reader, thinkMsMax }: { reader: string; random: SeededRandom; thinkMsMax: number },
   ): Promise<void> {
-    const { clock, isReading, shape } = this.#parts;
+    const { clock, isReading, shape } = this.#deps;
     const topic = random.pick(shape.topics);
     const sendsEpoch = this.#connections++ % 2 === 0;
     let epoch: PartitionEpoch | null = null;
@@ -106,7 +106,7 @@ export class OffsetReader {
 
   /** Sends one Fetch request and checks the response. Returns `null` if the connection has closed. */
   async fetch(client: SimKafkaClient, request: FetchRequest): Promise<Fetched | null> {
-    const { topicEpochAt, isUp, knownHighWatermarks, onFailure, transcript } = this.#parts;
+    const { topicEpochAt, isUp, knownHighWatermarks, onFailure, transcript } = this.#deps;
     const { offset, options, reader, topic, topicId = "" } = request;
     const topicEpochMin = topicEpochAt(client.host, topic);
     const knownHighWatermark = knownHighWatermarks.endOf(topic);
@@ -138,7 +138,7 @@ export class OffsetReader {
   }
 
   #checkRecords(what: string, { offset, options, topic }: FetchRequest, fetched: Fetched): void {
-    const { knownHighWatermarks, onFailure } = this.#parts;
+    const { knownHighWatermarks, onFailure } = this.#deps;
     const { highWatermark, messages, nextOffset, records } = fetched;
     const isDense = messages.every(([at], index) => at === offset + index);
     if (messages.length === 0 || !isDense || nextOffset !== offset + messages.length) {
@@ -164,7 +164,7 @@ export class OffsetReader {
     client: SimKafkaClient,
     topic: string,
   ): Promise<{ first: number; next: number } | null> {
-    const { knownHighWatermarks, onFailure, transcript } = this.#parts;
+    const { knownHighWatermarks, onFailure, transcript } = this.#deps;
     const knownHighWatermark = knownHighWatermarks.endOf(topic);
     const offsets = await client.offsets(topic).catch(() => "(closed)");
     const what = `ListOffsets ${topic} at ${client.host} → ${JSON.stringify(offsets)}`;

@@ -17,7 +17,7 @@ const RETRY_MS = 200;
 const ACCEPT_LOSS_AFTER_MS = 20_000;
 
 /** Dependencies of {@link Operator}. */
-export interface OperatorParts {
+export interface OperatorDeps {
   clock: SimClock;
   transcript: Transcript;
   machines: readonly Machine[];
@@ -26,11 +26,11 @@ export interface OperatorParts {
 
 /** Performs the membership changes of one simulation, one at a time. */
 export class Operator {
-  readonly #parts: OperatorParts;
+  readonly #deps: OperatorDeps;
   #isBusy = false;
 
-  constructor(parts: OperatorParts) {
-    this.#parts = parts;
+  constructor(deps: OperatorDeps) {
+    this.#deps = deps;
   }
 
   get isBusy(): boolean {
@@ -56,14 +56,14 @@ export class Operator {
     machine.start();
     await this.#until(() => machine.state !== "starting" && machine.state !== "off");
     if (machine.state === "up") {
-      this.#parts.onFailure(`${machine.host} was accepted with a new disk and its old id`);
+      this.#deps.onFailure(`${machine.host} was accepted with a new disk and its old id`);
     }
     this.#isBusy = false;
     await this.replace(machine);
   }
 
   async #remove(machine: Machine): Promise<void> {
-    const { clock, transcript } = this.#parts;
+    const { clock, transcript } = this.#deps;
     const isGone = (other: Machine) => !knowsNode(other, machine.nodeId);
     const acceptLossAtMs = clock.nowMs() + ACCEPT_LOSS_AFTER_MS;
     while (!this.#others(machine).some((other) => other.node !== null && isGone(other))) {
@@ -85,7 +85,7 @@ export class Operator {
   }
 
   #others(machine: Machine): Machine[] {
-    return this.#parts.machines.filter((other) => other !== machine);
+    return this.#deps.machines.filter((other) => other !== machine);
   }
 
   #other(machine: Machine): Machine {
@@ -94,7 +94,7 @@ export class Operator {
   }
 
   async #until(condition: () => boolean): Promise<void> {
-    while (!condition()) await sleep(this.#parts.clock, RETRY_MS);
+    while (!condition()) await sleep(this.#deps.clock, RETRY_MS);
   }
 }
 

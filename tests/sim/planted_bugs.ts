@@ -170,7 +170,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "safety depends on fences, never on leases or clocks",
     edits: [{
       file: REPLICAS,
-      from: "    const durable = this.#parts.fences.add(target);",
+      from: "    const durable = this.#deps.fences.add(target);",
       to: "    const durable = Promise.resolve();",
     }],
     scenario: "isolatedWriter",
@@ -418,7 +418,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to:
         "    this.#tracker.written(append);\n    Object.assign(this, { written: append.offset });\n" +
         "    const end = this.baseOffset + append.offset;\n" +
-        "    this.#context.onReadable(this.#parts.partition, end, this.baseOffset + this.committed.offset);\n",
+        "    this.#context.onReadable(this.#deps.partition, end, this.baseOffset + this.committed.offset);\n",
     }, {
       file: "server/replication/leader/open_segment.ts",
       from: "    return this.#info.baseOffset + this.writer.committed.offset;",
@@ -579,7 +579,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         const { sendToLeader } = await import("../../../partitions/append/forward.ts");
         const { ValueBatches } = await import("../../../records/mod.ts");
         const { crc32cByTables: crc32c } = await import("../../../../storage/mod.ts");
-        const { clock, routes, topic } = this.#parts;
+        const { clock, routes, topic } = this.#deps;
         const batch = new ValueBatches({ clock, crc32c }).pack(entries, 0);
         await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false });
       });`,

@@ -91,7 +91,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
     "is corrupt",
     {
       file: TAIL_ERASURE,
-      from: "  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);\n",
+      from: "  for (const run of runsOf(copied)) await readBlocks(deps, copy, run);\n",
       to: "",
     },
   ),

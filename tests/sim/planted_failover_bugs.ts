@@ -25,7 +25,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a closed port shortens timeouts, but skips no recovery step",
     {
       file: "server/replication/follower/replicas.ts",
-      from: "    const durable = this.#parts.fences.add(target);",
+      from: "    const durable = this.#deps.fences.add(target);",
       to: "    const durable = Promise.resolve();",
     },
   ),

@@ -35,7 +35,7 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    const lastSlice = await this.#copy(step, options);\n",
     to: `    const { expectedChanges, target } = options.sealed;
     const drop = { kind: "dropReplica" as const, ...target, node: step.replaces!, expectedChanges };
-    await this.#parts.metadata.propose(drop);
+    await this.#deps.metadata.propose(drop);
     const lastSlice = await this.#copy(step, options);\n`,
   }),
   oldDigestsCount: bug(
@@ -52,7 +52,7 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     repair("copy was deleted"),
     {
       file: RUNNER,
-      from: "digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));",
+      from: "digests.set(step.node, await this.#deps.link.digest(step.node, sealed.target));",
       to: "",
     },
   ),
@@ -65,7 +65,7 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     filter: "the only node of a zone",
   }, {
     file: "server/cluster/repair/move_plan.ts",
-    from: " && this.#parts.topology.keepsSpread(replicas, pair)",
+    from: " && this.#deps.topology.keepsSpread(replicas, pair)",
     to: "",
   }),
   dropLowersZones: bug("V4: the drop of a move never lowers the number of zones", {

@@ -76,7 +76,7 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "only from the node's own host",
   ], {
     file: "server/auth/client_access.ts",
-    from: " && !this.#parts.isLocal ? null : caller;",
+    from: " && !this.#deps.isLocal ? null : caller;",
     to: " ? caller : caller;",
   }),
 };

@@ -114,7 +114,7 @@ const POLL_MS = 1e-4;
  * by the same amount.
  */
 export class ProcessClock implements Clock {
-  readonly turns: Scheduler = new Scheduler(this);
+  readonly scheduler: Scheduler = new Scheduler(this);
   readonly #base: SimClock;
   readonly #gate: Gate;
   #rate: number;

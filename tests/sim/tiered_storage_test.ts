@@ -287,10 +287,10 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
   assert.equal(responses[0]!.partitions.filter(({ records }) => records!.length > 0).length, 20);
   assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);
   await cluster.administer(async (broker) => {
-    const startMs = clock.nowMs(), turns = clock.turns;
+    const startMs = clock.nowMs(), scheduler = clock.scheduler;
     const reader = new MergedReader({
       broker,
-      turns,
+      scheduler,
       decompression: new DecompressionBudget(clock),
       filter: null,
       isBackward: false,

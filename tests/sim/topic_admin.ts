@@ -28,7 +28,7 @@ const RETRY_MS = 100;
 const REQUEST_MS_MAX = 6000;
 
 /** Dependencies of {@link TopicAdmin}. */
-export interface TopicAdminParts {
+export interface TopicAdminDeps {
   clock: SimClock;
   network: SimNetwork;
   random: SeededRandom;
@@ -42,7 +42,7 @@ export interface TopicAdminParts {
 
 /** Performs the topic operations of one simulation, one at a time. */
 export class TopicAdmin {
-  readonly #parts: TopicAdminParts;
+  readonly #deps: TopicAdminDeps;
   /** The highest offset of any `DeleteRecords` request, by partition and topic epoch. */
   readonly #asked = new Map<string, number>();
   /** The wall clock at the start. If it has jumped since, the age of segments is not checked. */
@@ -52,9 +52,9 @@ export class TopicAdmin {
   /** The last time at which a request had an unknown outcome. */
   #noResponseMs = -Infinity;
 
-  constructor(parts: TopicAdminParts) {
-    this.#parts = parts;
-    this.#wallStartMs = parts.clock.wallMs() - Math.floor(parts.clock.nowMs());
+  constructor(deps: TopicAdminDeps) {
+    this.#deps = deps;
+    this.#wallStartMs = deps.clock.wallMs() - Math.floor(deps.clock.nowMs());
   }
 
   /** Trims and recreates topics until `stop()` is called. */
@@ -63,7 +63,7 @@ export class TopicAdmin {
   }
 
   async #run(): Promise<void> {
-    const { clock, random, shape } = this.#parts;
+    const { clock, random, shape } = this.#deps;
     const trims = random.fork("trims");
     const recreations = random.fork("remakes");
     const everyMs = shape.recreated?.everyMs ?? 0;
@@ -90,7 +90,7 @@ export class TopicAdmin {
 
   /** Waits until none of its requests can still take effect, and then creates all topics. */
   async settle(): Promise<void> {
-    const { clock, shape } = this.#parts;
+    const { clock, shape } = this.#deps;
     await this.#work;
     const leftMs = this.#noResponseMs + REQUEST_MS_MAX - clock.nowMs();
     if (leftMs > 0) await sleep(clock, leftMs);
@@ -99,7 +99,7 @@ export class TopicAdmin {
 
   /** Creates a topic, and retries until a node responds `OK`. `ownSettings` is for a topic that isn't in the shape. */
   async register(topic: string, ownSettings = ""): Promise<void> {
-    const { groundTruth, clock, shape } = this.#parts;
+    const { groundTruth, clock, shape } = this.#deps;
     const { topic: name, index } = parsePartitionName(topic);
     const settings = shape.settings[shape.topics.indexOf(topic)] ?? ownSettings;
     const isThere = () => groundTruth.state.partitions.has(topic);
@@ -112,7 +112,7 @@ export class TopicAdmin {
       const isDone = await this.#ask(request) === "OK";
       if (isDone && isThere()) return;
       if (isDone && isLast && (isNamed || index === 0)) {
-        return this.#parts.onFailure(`${request} is OK, but ${topic} doesn't exist`);
+        return this.#deps.onFailure(`${request} is OK, but ${topic} doesn't exist`);
       }
       // If this succeeds, an earlier DELETE executed first, and the topic has one partition again.
       if (!isDone || !isLast) await sleep(clock, RETRY_MS);
@@ -121,7 +121,7 @@ export class TopicAdmin {
 
   /** Deletes a topic. Returns whether that succeeded. */
   async delete(topic: string): Promise<boolean> {
-    const { groundTruth, knownHighWatermarks } = this.#parts;
+    const { groundTruth, knownHighWatermarks } = this.#deps;
     for (const partition of this.#deletedWith(topic)) knownHighWatermarks.markUnclear(partition);
     const before = groundTruth.state.partitions.get(topic);
     const topicNames = [topicOfPartition(topic)];
@@ -132,7 +132,7 @@ export class TopicAdmin {
     }
     const now = groundTruth.state.partitions.get(topic);
     if (before && now?.topicEpoch === before.topicEpoch) {
-      this.#parts.onFailure(`${topic} is deleted, but still exists`);
+      this.#deps.onFailure(`${topic} is deleted, but still exists`);
     }
     return true;
   }
@@ -140,33 +140,33 @@ export class TopicAdmin {
   /** Deletes and recreates a topic, through random nodes. */
   async recreate(topic: string, random: SeededRandom): Promise<void> {
     await this.delete(topic);
-    await sleep(this.#parts.clock, random.pick([0, 0, random.between(0, 400)]));
+    await sleep(this.#deps.clock, random.pick([0, 0, random.between(0, 400)]));
     for (const partition of this.#deletedWith(topic)) await this.register(partition);
   }
 
   /** Returns all partitions of the same topic. */
   #deletedWith(topic: string): string[] {
     const name = topicOfPartition(topic);
-    return this.#parts.shape.topics.filter((other) => topicOfPartition(other) === name);
+    return this.#deps.shape.topics.filter((other) => topicOfPartition(other) === name);
   }
 
   /** Deletes records up to a random offset, which may be in the open segment. */
   async #deleteSome(topic: string, random: SeededRandom): Promise<void> {
     const sealed = this.endOfSealed(topic);
     if (sealed === null) return;
-    const end = this.#parts.groundTruth.highWatermarkOf(topic);
+    const end = this.#deps.groundTruth.highWatermarkOf(topic);
     await this.deleteRecords(topic, random.pick([random.below(end + 1), sealed, end, -1]));
   }
 
   /** Returns the end offset of the last sealed segment, or `null` if the topic doesn't exist. */
   endOfSealed(topic: string): number | null {
-    const known = this.#parts.groundTruth.state.partitions.get(topic);
+    const known = this.#deps.groundTruth.state.partitions.get(topic);
     return known ? openSegmentOf(known).baseOffset : null;
   }
 
   /** Deletes the records before an offset. -1 means the high watermark. */
   async deleteRecords(partition: string, offset: number): Promise<void> {
-    const known = this.#parts.groundTruth.state.partitions.get(partition);
+    const known = this.#deps.groundTruth.state.partitions.get(partition);
     if (known === undefined) return;
     const key = `${partition} ${known.topicEpoch}`;
     this.#asked.set(key, offset < 0 ? Infinity : Math.max(this.#asked.get(key) ?? 0, offset));
@@ -177,7 +177,7 @@ export class TopicAdmin {
       { errorCode: null, lowWatermark: null };
     if (errorCode !== 0) this.#doubt();
     else if (lowWatermark! < offset) {
-      this.#parts.onFailure(
+      this.#deps.onFailure(
         `DeleteRecords ${offset} is done, but the topic begins at ${lowWatermark}`,
       );
     }
@@ -189,7 +189,7 @@ export class TopicAdmin {
     if (firstOffset <= asked) return;
     const broken = this.#brokenPromise({ topic, firstOffset, removed });
     if (broken !== null) {
-      this.#parts.onFailure(`${topic.name} was trimmed to ${firstOffset}, but ${broken}`);
+      this.#deps.onFailure(`${topic.name} was trimmed to ${firstOffset}, but ${broken}`);
     }
   }
 
@@ -197,13 +197,13 @@ export class TopicAdmin {
     const { bytes, entries, ms } = retentionIn(topic.topic.settings);
     if (bytes === null && entries === null && ms === null) return "no client asked for that";
     const open = openSegmentOf(topic);
-    const segment = this.#parts.groundTruth.segment(topic.name, open.number);
+    const segment = this.#deps.groundTruth.segment(topic.name, open.number);
     const appended = segment?.records.filter((record) => record > 0).length ?? 0;
     const left = open.baseOffset + appended - firstOffset;
     if (entries !== null && left < entries) {
       return `keeps ${left} entries instead of ${entries}`;
     }
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (ms === null || clock.wallMs() - Math.floor(clock.nowMs()) !== this.#wallStartMs) {
       return null;
     }
@@ -217,7 +217,7 @@ export class TopicAdmin {
 
   /** Records that the outcome of a request is unknown. */
   #doubt(): false {
-    this.#noResponseMs = this.#parts.clock.nowMs();
+    this.#noResponseMs = this.#deps.clock.nowMs();
     return false;
   }
 
@@ -227,11 +227,11 @@ export class TopicAdmin {
     version: number,
     body: SentRequest<N>,
   ): Promise<ReceivedResponse<N> | null> {
-    const { hosts, random, transcript } = this.#parts;
+    const { hosts, random, transcript } = this.#deps;
     const host = random.pick(hosts);
     let response: ReceivedResponse<N> | null = null;
     try {
-      const client = await SimKafkaClient.connect(this.#parts, "topicAdmin", host);
+      const client = await SimKafkaClient.connect(this.#deps, "topicAdmin", host);
       response = await client.ask(api, version, body).finally(() => client.close());
     } catch {
       // The node has died, or the request timed out.
@@ -244,7 +244,7 @@ export class TopicAdmin {
   }
 
   async #ask(request: string): Promise<string> {
-    const { clock, hosts, network, random, transcript } = this.#parts;
+    const { clock, hosts, network, random, transcript } = this.#deps;
     const host = random.pick(hosts);
     let response: string;
     try {

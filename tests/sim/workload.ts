@@ -37,7 +37,7 @@ const NOT_APPENDED: ReadonlySet<string> = new Set<ErrorName>([
 ]);
 
 /** Dependencies of {@link Workload}. */
-export interface WorkloadParts {
+export interface WorkloadDeps {
   clock: SimClock;
   network: SimNetwork;
   random: SeededRandom;
@@ -76,7 +76,7 @@ export class Workload {
   readonly sent: Sent[] = [];
   readonly seen: ObservedFetch[] = [];
   readonly takes: SimTake[] = [];
-  readonly #parts: WorkloadParts;
+  readonly #deps: WorkloadDeps;
   #isRunning = true;
   #isCalm = false;
   #running = 0;
@@ -84,9 +84,9 @@ export class Workload {
   /** The number that represents each value in the nodes' trace events. It must be unique. */
   readonly #records = new Set<number>();
 
-  constructor(parts: WorkloadParts) {
-    this.#parts = parts;
-    this.history = new History(() => parts.clock.nowMs());
+  constructor(deps: WorkloadDeps) {
+    this.#deps = deps;
+    this.history = new History(() => deps.clock.nowMs());
   }
 
   /** Number of clients that are still running. */
@@ -95,7 +95,7 @@ export class Workload {
   }
 
   start(): void {
-    const { consumers, producers, readers } = loadsOf(this.#parts.shape);
+    const { consumers, producers, readers } = loadsOf(this.#deps.shape);
     const isReading = () => this.#isRunning;
     for (let i = 1; i <= producers.clients; i++) {
       this.#run(`p${i}`, (session) => this.#produce(session, producers));
@@ -104,9 +104,9 @@ export class Workload {
       this.#run(`c${i}`, (session) => this.#consume(session, consumers));
     }
     for (let i = 1; i <= readers.clients; i++) {
-      const reader = new OffsetReader({ ...this.#parts, isReading }, this);
+      const reader = new OffsetReader({ ...this.#deps, isReading }, this);
       this.#run(`r${i}`, async ({ from, host, name, random }) => {
-        using client = await SimKafkaClient.connect(this.#parts, from, host);
+        using client = await SimKafkaClient.connect(this.#deps, from, host);
         await reader.read(client, { reader: name, random, thinkMsMax: readers.thinkMsMax });
       });
     }
@@ -139,7 +139,7 @@ export class Workload {
     client: SimKafkaClient,
     request: { topic: string; writer: string; bytes: number; entries: number },
   ): Promise<Outcome> {
-    const { clock, knownHighWatermarks } = this.#parts;
+    const { clock, knownHighWatermarks } = this.#deps;
     const { entries, topic } = request, command = "Produce";
     const sent = this.#begin(client, request, entries);
     const values = sent.attempts.map(({ value }) => value);
@@ -160,10 +160,10 @@ export class Workload {
 
   /** Consumes one message (`GET`). */
   async take(client: SimClient, request: { topic: string; reader: string }): Promise<SimTake> {
-    const { clock, transcript } = this.#parts;
+    const { clock, transcript } = this.#deps;
     const take: SimTake = {
       ...request,
-      topicEpochMin: this.#parts.topicEpochAt(client.host, request.topic),
+      topicEpochMin: this.#deps.topicEpochAt(client.host, request.topic),
       startMs: clock.nowMs(),
       endMs: Infinity,
       outcome: "unknown",
@@ -195,7 +195,7 @@ export class Workload {
         response,
       );
     if (!response.startsWith("ERR") || isKnown) return;
-    this.#parts.onError(`${request.slice(0, 40)} → ${response}`);
+    this.#deps.onError(`${request.slice(0, 40)} → ${response}`);
   }
 
   #begin(
@@ -210,7 +210,7 @@ export class Workload {
     const sent = {
       topic,
       attempts,
-      topicEpochMin: this.#parts.topicEpochAt(client.host, topic),
+      topicEpochMin: this.#deps.topicEpochAt(client.host, topic),
       offset: null,
     };
     this.sent.push(sent);
@@ -233,7 +233,7 @@ export class Workload {
   ): Outcome {
     const [{ value, writer }] = attempts as [Attempt];
     const more = attempts.length > 1 ? ` and ${attempts.length - 1} more` : "";
-    this.#parts.transcript.add(writer, `${command} ${value.slice(0, 24)}${more} → ${response}`);
+    this.#deps.transcript.add(writer, `${command} ${value.slice(0, 24)}${more} → ${response}`);
     this.checkError(`${command} ${value}`, response);
     for (const attempt of attempts) this.history.settle(attempt, outcome);
     return outcome;
@@ -243,8 +243,8 @@ export class Workload {
     from: string,
     work: (session: Session) => Promise<void>,
   ): Promise<void> {
-    const { clock, hosts } = this.#parts;
-    const random = this.#parts.random.fork(from);
+    const { clock, hosts } = this.#deps;
+    const random = this.#deps.random.fork(from);
     this.#running++;
     for (let n = 1; this.#isRunning; n++) {
       try {
@@ -258,10 +258,10 @@ export class Workload {
 
   /** Runs a producer with one connection per protocol. Each burst uses one of them. */
   async #produce(session: Session, load: Load): Promise<void> {
-    const { shape } = this.#parts;
+    const { shape } = this.#deps;
     const { from, host, name, random } = session;
-    using text = await SimClient.connect(this.#parts, from, host);
-    using kafka = await SimKafkaClient.connect(this.#parts, from, host);
+    using text = await SimClient.connect(this.#deps, from, host);
+    using kafka = await SimKafkaClient.connect(this.#deps, from, host);
     let hasBatchFailed = false;
     const next = () => ({
       topic: random.pick(shape.topics),
@@ -288,8 +288,8 @@ export class Workload {
   }
 
   async #consume({ from, host, name, random }: Session, load: Load): Promise<void> {
-    using client = await SimClient.connect(this.#parts, from, host);
-    const topic = random.pick(this.#parts.shape.topics);
+    using client = await SimClient.connect(this.#deps, from, host);
+    const topic = random.pick(this.#deps.shape.topics);
     await this.#sendBursts(random, {
       load,
       shouldContinue: () => !client.isClosed,
@@ -306,7 +306,7 @@ export class Workload {
       nextBurst: () => Burst;
     },
   ): Promise<void> {
-    const { clock, shape } = this.#parts;
+    const { clock, shape } = this.#deps;
     let left = 1 + random.below(REQUESTS_PER_CONNECTION_MAX);
     while (left > 0 && this.#isRunning && shouldContinue()) {
       const [client, request] = nextBurst();

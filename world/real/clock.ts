@@ -18,7 +18,7 @@ const DELAY_MS_MAX = 2 ** 31 - 1;
  * at about 24 days.
  */
 export class RealClock implements Clock {
-  readonly turns: Scheduler = new Scheduler(this);
+  readonly scheduler: Scheduler = new Scheduler(this);
 
   nowMs(): number {
     return performance.now();

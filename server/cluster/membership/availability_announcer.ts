@@ -52,7 +52,7 @@ export function serveAvailability({ answered, metadata, unavailableNodes }: {
 }
 
 /** Dependencies of {@link AvailabilityAnnouncer}. */
-export interface AvailabilityAnnouncerParts {
+export interface AvailabilityAnnouncerDeps {
   self: NodeInfo;
   machine: MetadataMachine;
   peers: Peers;
@@ -62,13 +62,13 @@ export interface AvailabilityAnnouncerParts {
 
 /** Tracks whether this node accepts new segments, and announces changes to its peers. */
 export class AvailabilityAnnouncer {
-  readonly #parts: AvailabilityAnnouncerParts;
+  readonly #deps: AvailabilityAnnouncerDeps;
   #isStopping = false;
   #isDiskFull = false;
   #isDiskStalled = false;
 
-  constructor(parts: AvailabilityAnnouncerParts) {
-    this.#parts = parts;
+  constructor(deps: AvailabilityAnnouncerDeps) {
+    this.#deps = deps;
   }
 
   /** Whether this node's disk is full. */
@@ -105,7 +105,7 @@ export class AvailabilityAnnouncer {
 
   /** Announces a stalled disk repeatedly, until `resumed` resolves. */
   async announceStalledDisk(resumed: Promise<void>): Promise<void> {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     this.#isDiskStalled = true;
     resumed.then(() => this.#isDiskStalled = false);
     logger.log("warn", "disk is stalled; not accepting new segments");
@@ -125,7 +125,7 @@ export class AvailabilityAnnouncer {
 
   /** Resolves when no peer has an RPC in flight to this node. Call it after all leadership has been transferred. */
   async awaitDrained(): Promise<void> {
-    const { peers, self } = this.#parts;
+    const { peers, self } = this.#deps;
     const others = this.#others().filter((id) => peers.isConnected(id));
     await Promise.allSettled(
       others.map((id) => AVAILABILITY_RPC.awaitDrained.call(peers, id, self.nodeEpoch)),
@@ -133,16 +133,16 @@ export class AvailabilityAnnouncer {
   }
 
   async #announceUnavailable(): Promise<void> {
-    const { nodeEpoch } = this.#parts.self;
+    const { nodeEpoch } = this.#deps.self;
     await Promise.allSettled(this.#others().map((id) => this.#send(id, nodeEpoch)));
   }
 
   #send(id: number, nodeEpoch: string): Promise<void> {
-    return AVAILABILITY_RPC.setAvailability.call(this.#parts.peers, id, nodeEpoch);
+    return AVAILABILITY_RPC.setAvailability.call(this.#deps.peers, id, nodeEpoch);
   }
 
   async #announceAvailable(id: number): Promise<void> {
-    const { clock, machine } = this.#parts;
+    const { clock, machine } = this.#deps;
     while (!this.isLeaving && machine.state.nodes.has(id)) {
       if (await this.#send(id, NO_NODE_EPOCH).then(() => true, () => false)) return;
       await sleep(clock, RETRY_MS);
@@ -150,7 +150,7 @@ export class AvailabilityAnnouncer {
   }
 
   #others(): number[] {
-    const { machine, self } = this.#parts;
+    const { machine, self } = this.#deps;
     return [...machine.state.nodes.keys()].filter((id) => id !== self.id);
   }
 }

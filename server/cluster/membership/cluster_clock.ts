@@ -69,8 +69,8 @@ export class ClusterClock implements Clock {
     return this.#local.after(delayMs, task);
   }
 
-  get turns(): Scheduler {
-    return this.#local.turns;
+  get scheduler(): Scheduler {
+    return this.#local.scheduler;
   }
 
   soon(task: () => void): void {

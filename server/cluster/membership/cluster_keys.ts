@@ -50,7 +50,7 @@ function joinKey(secret: string, endS: number): Uint8Array {
 }
 
 /** Dependencies of {@link ClusterKeys}. */
-export interface ClusterKeysParts {
+export interface ClusterKeysDeps {
   clock: Pick<Clock, "wallMs">;
   passwords: Pick<Passwords, "areNeeded" | "keys">;
   /** Returns the current identity, which changes when the node joins. */
@@ -62,19 +62,19 @@ export interface ClusterKeysParts {
 
 /** Provides the RPC handshake with this node's key and with the keys that it accepts from peers. */
 export class ClusterKeys implements NodeKeys {
-  readonly #parts: ClusterKeysParts;
+  readonly #deps: ClusterKeysDeps;
 
-  constructor(parts: ClusterKeysParts) {
-    this.#parts = parts;
+  constructor(deps: ClusterKeysDeps) {
+    this.#deps = deps;
   }
 
   /** The cluster secret. `undefined` if the cluster uses a password instead. */
   get rotating(): RotatingSecret | undefined {
-    return this.#parts.passwords.areNeeded ? undefined : this.#parts.rotating;
+    return this.#deps.passwords.areNeeded ? undefined : this.#deps.rotating;
   }
 
   async own(): Promise<ProvableClaim> {
-    const { identity, joinToken, passwords } = this.#parts;
+    const { identity, joinToken, passwords } = this.#deps;
     const [password] = await passwords.keys();
     if (password) return { kind: ClaimKind.password, endS: 0, key: password.serverKey };
     const { secret } = identity();
@@ -84,7 +84,7 @@ export class ClusterKeys implements NodeKeys {
   }
 
   async accepted({ endS, kind }: Claim): Promise<readonly Uint8Array[]> {
-    const { clock, identity, passwords } = this.#parts;
+    const { clock, identity, passwords } = this.#deps;
     if (passwords.areNeeded) {
       const keys = kind === ClaimKind.password ? await passwords.keys() : [];
       return keys.map(({ serverKey }) => serverKey);

@@ -95,7 +95,7 @@ export function logExistingMembership(
 }
 
 /** Dependencies of a joining node. */
-export interface JoinParts {
+export interface JoinDeps {
   peers: Pick<Peers, "callAddress">;
   clock: Clock;
   logger: Logger;
@@ -111,12 +111,12 @@ export interface JoinParts {
  * a timeout, it would bootstrap a second cluster and acknowledge messages there.
  */
 export async function isClusterAt(
-  parts: JoinParts,
+  deps: JoinDeps,
   addresses: readonly Address[],
 ): Promise<boolean> {
-  const { clock, logger, signal } = parts;
+  const { clock, logger, signal } = deps;
   for (let attempt = 0;; attempt++) {
-    const results = await Promise.allSettled(addresses.map((one) => isMemberAt(parts, one)));
+    const results = await Promise.allSettled(addresses.map((one) => isMemberAt(deps, one)));
     const reported = results.flatMap((result) =>
       result.status === "fulfilled" ? [result.value] : []
     );
@@ -134,7 +134,7 @@ export async function isClusterAt(
 }
 
 /** Returns whether the node at `address` belongs to a cluster. Rejects if that cannot be determined. */
-async function isMemberAt({ peers }: JoinParts, address: Address): Promise<boolean> {
+async function isMemberAt({ peers }: JoinDeps, address: Address): Promise<boolean> {
   try {
     await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined, {
       timeoutMs: JOIN_TIMEOUT_MS,
@@ -152,10 +152,10 @@ async function isMemberAt({ peers }: JoinParts, address: Address): Promise<boole
 /** Joins the cluster of the members at `addresses`. @throws {RejectedError} if the cluster rejects this node. */
 export async function joinCluster(
   identity: Identity,
-  parts: JoinParts,
+  deps: JoinDeps,
   { addresses, self }: { addresses: readonly Address[]; self: NodeInfo },
 ): Promise<void> {
-  const response = await requestJoin(parts, addresses, self);
+  const response = await requestJoin(deps, addresses, self);
   const secret = openSecret(response.secret, [identity.nodeKey.current]);
   if (secret === null) {
     throw new RejectedError("failed to decrypt the cluster secret in the join response");
@@ -164,19 +164,19 @@ export async function joinCluster(
   identity.secret = secret;
   if (response.rotation.length > 0) identity.rotation = response.rotation.toBase64();
   identity.peers = peersOf(response.nodes, self.id);
-  parts.logger.log("info", "joined a cluster", { cluster: response.clusterId });
+  deps.logger.log("info", "joined a cluster", { cluster: response.clusterId });
 }
 
 /** Tries the members round-robin until one responds. @throws {RejectedError} if the cluster rejects this node. */
 export async function requestJoin(
-  parts: JoinParts,
+  deps: JoinDeps,
   addresses: readonly Address[],
   self: NodeInfo,
 ): Promise<JoinResponse> {
   for (let attempt = 0;; attempt++) {
     const address = addresses[attempt % addresses.length]!;
     try {
-      return await JOIN_RPC.join.callAddress(parts.peers, address, encodeField(nodeInfo, self), {
+      return await JOIN_RPC.join.callAddress(deps.peers, address, encodeField(nodeInfo, self), {
         timeoutMs: JOIN_TIMEOUT_MS,
       });
     } catch (error) {
@@ -185,12 +185,12 @@ export async function requestJoin(
       if (attempt % LOGGED_ATTEMPTS < addresses.length) {
         // Early failures are normal when all nodes start together. Persistent failures need the operator's attention.
         const level = attempt < addresses.length ? "info" : "warn";
-        parts.logger.log(level, "waiting to join the cluster", {
+        deps.logger.log(level, "waiting to join the cluster", {
           member: formatAddress(address),
           reason: (error as Error).message,
         });
       }
-      await sleep(parts.clock, JOIN_RETRY_MS, parts.signal);
+      await sleep(deps.clock, JOIN_RETRY_MS, deps.signal);
     }
   }
 }
@@ -203,7 +203,7 @@ export interface JoinedCluster {
 }
 
 /** Dependencies of the admitting side. */
-interface AdmitParts {
+interface AdmitDeps {
   raft: RaftNode;
   metadata: Metadata;
   peers: Pick<Peers, "callAddress">;
@@ -211,8 +211,8 @@ interface AdmitParts {
 }
 
 /** Serves {@link JOIN_RPC}. A follower forwards the request to the Raft leader. */
-export function serveJoin(parts: AdmitParts & { peers: Peers }): Endpoints {
-  const { metadata, peers, raft } = parts;
+export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
+  const { metadata, peers, raft } = deps;
   return serve(JOIN_RPC, {
     join: async (body, caller) => {
       // Check the version before forwarding, because the leader sees only this node's version.
@@ -221,11 +221,11 @@ export function serveJoin(parts: AdmitParts & { peers: Peers }): Endpoints {
       const ownBody = body.slice();
       if (!caller.isAuthenticated) await requireOpenCluster(metadata);
       // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not get the new secret.
-      if (caller.session && caller.session.generation < parts.cluster.secret.generation) {
+      if (caller.session && caller.session.generation < deps.cluster.secret.generation) {
         throw new UnavailableError("the cluster secret has just been rotated: retry");
       }
       const { role, leader } = raft.status;
-      if (role === "leader") return await admitNewNode(parts, decodeField(nodeInfo, ownBody));
+      if (role === "leader") return await admitNewNode(deps, decodeField(nodeInfo, ownBody));
       if (leader === null) {
         throw new UnavailableError("the cluster has no Raft leader: retry later");
       }
@@ -245,8 +245,8 @@ async function requireOpenCluster(metadata: Metadata): Promise<void> {
 }
 
 /** Registers a new node and adds it as a learner. Runs on the Raft leader. */
-export async function admitNewNode(parts: AdmitParts, node: NodeInfo): Promise<JoinResponse> {
-  const { raft, metadata, cluster } = parts;
+export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<JoinResponse> {
+  const { raft, metadata, cluster } = deps;
   const isMember = () => {
     const { voters, learners } = raft.status.config;
     return [...voters, ...learners].includes(node.id);
@@ -256,7 +256,7 @@ export async function admitNewNode(parts: AdmitParts, node: NodeInfo): Promise<J
   // ⛔ An invalid key in metadata would make every rotation fail.
   if (!isPublicKey(publicKey)) throw new RejectedError(`node ${node.id} has no valid public key`);
   // Check reachability first, because it is slow and the membership may change meanwhile.
-  if (!metadata.state.nodes.has(node.id)) await requireReachable(parts.peers, node);
+  if (!metadata.state.nodes.has(node.id)) await requireReachable(deps.peers, node);
   // Decide on up-to-date metadata, because the decision is not validated again.
   await metadata.refresh({ timeoutMs: JOIN_TIMEOUT_MS });
   const registered = metadata.state.nodes.get(node.id);

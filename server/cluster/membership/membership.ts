@@ -30,7 +30,7 @@ const FIND_EVERY_MS = 2000;
 const CHANGE_TIMEOUT_MS = 3000;
 
 /** Dependencies of {@link Membership}. */
-export interface MembershipParts {
+export interface MembershipDeps {
   raft: RaftNode;
   metadata: Metadata;
   jobs: BackgroundJobs;
@@ -49,7 +49,7 @@ export interface MembershipParts {
 
 /** Registers this node in metadata. On the Raft leader, it also manages the voters and the metadata version. */
 export class Membership {
-  readonly #parts: MembershipParts;
+  readonly #deps: MembershipDeps;
   readonly #newestFormat: typeof NEWEST_FORMAT;
   readonly #job: BackgroundJob;
   #timer: Timer | null = null;
@@ -61,15 +61,15 @@ export class Membership {
   #registered: (() => void)[] = [];
   #findAtMs: number;
 
-  constructor(parts: MembershipParts) {
-    this.#parts = parts;
-    this.#job = parts.jobs.register({
+  constructor(deps: MembershipDeps) {
+    this.#deps = deps;
+    this.#job = deps.jobs.register({
       name: "membership",
       impact: "the node can't register itself, promote a learner or finish an upgrade",
       advice: "Start the nodes that are down, and check the network between them",
     });
-    this.#newestFormat = parts.newestFormat ?? NEWEST_FORMAT;
-    this.#findAtMs = parts.clock.nowMs() + FIND_EVERY_MS;
+    this.#newestFormat = deps.newestFormat ?? NEWEST_FORMAT;
+    this.#findAtMs = deps.clock.nowMs() + FIND_EVERY_MS;
   }
 
   start(): void {
@@ -97,7 +97,7 @@ export class Membership {
   /** Handles a change to the nodes in metadata. Logs each node that was declared lost, because that is irreversible. */
   nodesChanged(): void {
     this.#handleAnnounced();
-    const { metadata, logger } = this.#parts;
+    const { metadata, logger } = this.#deps;
     const { declaredLost } = metadata.state;
     for (const lostNode of declaredLost.difference(this.#declaredLost)) {
       logger.log(
@@ -132,7 +132,7 @@ export class Membership {
   #armIfUnfinished(): void {
     if (this.#timer !== null || this.#isStopped) return;
     if (this.#isAnnounced() && !this.#hasWrongVoters() && !this.#hasOldFormat()) return;
-    this.#timer = this.#parts.clock.after(CHECK_MS, () => {
+    this.#timer = this.#deps.clock.after(CHECK_MS, () => {
       this.#timer = null;
       this.#check();
     });
@@ -145,7 +145,7 @@ export class Membership {
   }
 
   async #runNextStep(): Promise<void> {
-    const { raft, metadata, self, logger } = this.#parts;
+    const { raft, metadata, self, logger } = this.#deps;
     if (!this.#isAnnounced()) {
       if (raft.status.leader === null) return this.#maybeFindPeers();
       await metadata.propose({ kind: "registerNode", ...self }, { timeoutMs: CHANGE_TIMEOUT_MS });
@@ -162,7 +162,7 @@ export class Membership {
 
   /** Makes one configuration change toward the target set of voters. */
   async #changeVoters(): Promise<void> {
-    const { logger, raft } = this.#parts;
+    const { logger, raft } = this.#deps;
     const { voters } = raft.status.config;
     const { demote, promote } = this.#voterChange((id) => this.#isCaughtUp(id));
     const staying = voters.filter((id) => !demote.includes(id));
@@ -190,25 +190,25 @@ export class Membership {
 
   /** Starts peer discovery if it is due. Does not wait for it, because a leader may be elected meanwhile. */
   #maybeFindPeers(): void {
-    const { clock, findPeers } = this.#parts;
+    const { clock, findPeers } = this.#deps;
     if (clock.nowMs() < this.#findAtMs) return;
     this.#findAtMs = clock.nowMs() + FIND_EVERY_MS;
     findPeers();
   }
 
   #isRegistered(): boolean {
-    const { metadata, self } = this.#parts;
+    const { metadata, self } = this.#deps;
     return metadata.state.nodes.get(self.id)?.nodeEpoch === self.nodeEpoch;
   }
 
   #isAnnounced(): boolean {
-    const { metadata: { state }, self } = this.#parts;
+    const { metadata: { state }, self } = this.#deps;
     const registered = state.nodes.get(self.id);
     return registered !== undefined && textOf(registered) === textOf(self);
   }
 
   #hasOldFormat(): boolean {
-    const { metadata, raft } = this.#parts;
+    const { metadata, raft } = this.#deps;
     return raft.isLeader && metadata.state.format < this.#newestFormat.format;
   }
 
@@ -218,7 +218,7 @@ export class Membership {
    * never be declared lost, because that requires a newer metadata version.
    */
   #canRaiseFormat(): boolean {
-    const { metadata, versionOf, silentMs } = this.#parts;
+    const { metadata, versionOf, silentMs } = this.#deps;
     const { draining, nodes } = metadata.state;
     const isGone = (id: number) => draining.has(id) && silentMs(id) >= DOWN_AFTER_MS;
     return this.#hasOldFormat() && this.#isAnnounced() &&
@@ -228,14 +228,14 @@ export class Membership {
   }
 
   #hasWrongVoters(): boolean {
-    if (!this.#parts.raft.isLeader) return false;
+    if (!this.#deps.raft.isLeader) return false;
     const { demote, promote } = this.#voterChange(() => true);
     return promote.length + demote.length > 0;
   }
 
   /** Returns the difference between the current and the target voters. `isReady` selects the eligible learners. */
   #voterChange(isReady: (learner: number) => boolean): { promote: number[]; demote: number[] } {
-    const { metadata, raft, self } = this.#parts;
+    const { metadata, raft, self } = this.#deps;
     const { learners, voters } = raft.status.config;
     const candidates = [...new Set([self.id, ...voters, ...learners.filter(isReady)])]
       .filter((id) => this.#mayVote(id));
@@ -248,12 +248,12 @@ export class Membership {
 
   /** Whether the node may be a voter. A draining node must not regain its vote. */
   #mayVote(id: number): boolean {
-    const { draining, nodes } = this.#parts.metadata.state;
+    const { draining, nodes } = this.#deps.metadata.state;
     return nodes.has(id) && !draining.has(id);
   }
 
   #isCaughtUp(learner: number): boolean {
-    const { progress, committed } = this.#parts.raft.status;
+    const { progress, committed } = this.#deps.raft.status;
     const peer = progress.get(learner);
     // Metadata changes rarely, so a learner that is down may appear caught up. Promoting it would weaken the quorum.
     return peer !== undefined && peer.recentlyActive && peer.match > 0 &&
@@ -262,7 +262,7 @@ export class Membership {
 
   /** Also checks the match index, because a node with a stalled disk stays in contact but lacks the latest entry. */
   #isLive(node: number): boolean {
-    const { raft: { status }, self, silentMs } = this.#parts;
+    const { raft: { status }, self, silentMs } = this.#deps;
     const match = status.progress.get(node)?.match ?? 0;
     return node === self.id || (silentMs(node) < LIVE_WITHIN_MS && match >= status.committed);
   }

@@ -11,7 +11,7 @@ import type { Change, MetadataState } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
 
 /** Dependencies of {@link PeerAddresses}. */
-export interface PeerAddressesParts {
+export interface PeerAddressesDeps {
   identityFile: IdentityFile;
   peers: Pick<Peers, "remove" | "setAddress">;
   logger: Logger;
@@ -21,14 +21,14 @@ export interface PeerAddressesParts {
 
 /** Applies membership changes in metadata to the peer connections and to the `peers` key of the identity. */
 export class PeerAddresses {
-  readonly #parts: PeerAddressesParts;
+  readonly #parts: PeerAddressesDeps;
   /**
    * Nodes that were removed from metadata, but are still in Raft's configuration. They stay connected until they have
    * left it, so that they learn of their removal.
    */
   readonly #pendingRemoval: Set<number> = new Set();
 
-  constructor(parts: PeerAddressesParts) {
+  constructor(parts: PeerAddressesDeps) {
     this.#parts = parts;
     for (const { id, host, port } of parts.identityFile.identity.peers) {
       parts.peers.setAddress(id, { host, port });

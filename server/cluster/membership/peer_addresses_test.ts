@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import type { NodeInfo } from "../../metadata/mod.ts";
-import { PeerAddresses, type PeerAddressesParts } from "./peer_addresses.ts";
+import { PeerAddresses, type PeerAddressesDeps } from "./peer_addresses.ts";
 
 /** Node 1 of a cluster with nodes 1 to 4. `raftHas` returns the nodes that it disconnects. */
 function setUp() {
   const removed: number[] = [];
-  const addresses = new PeerAddresses(fake<PeerAddressesParts>({
+  const addresses = new PeerAddresses(fake<PeerAddressesDeps>({
     identityFile: { identity: { nodeId: 1, peers: [] }, save: () => Promise.resolve() },
     peers: { setAddress: () => {}, remove: (id: number) => void removed.push(id) },
     nodeEpoch: "epoch",

@@ -56,7 +56,7 @@ const SECRET_RPC = defineService("secret", {
 });
 
 /** Dependencies of {@link SecretRotation}. */
-export interface SecretRotationParts {
+export interface SecretRotationDeps {
   readonly self: Pick<NodeInfo, "id" | "publicKey">;
   readonly secret: NodeSecret;
   readonly passwords: Pick<Passwords, "keys">;
@@ -84,7 +84,7 @@ export interface RotatedSecret {
  * calls {@link rotate} at an operator's request.
  */
 export class SecretRotation {
-  readonly #parts: SecretRotationParts;
+  readonly #deps: SecretRotationDeps;
   readonly #job: BackgroundJob;
   readonly #passwordJob: BackgroundJob;
   readonly #deadlines: Set<Timer> = new Set();
@@ -94,15 +94,15 @@ export class SecretRotation {
   /** Whether this node may still accept a password that was exposed to a removed node. */
   #mayBeExposed = true;
 
-  constructor(parts: SecretRotationParts) {
-    this.#parts = parts;
-    this.#job = parts.jobs.register({
+  constructor(deps: SecretRotationDeps) {
+    this.#deps = deps;
+    this.#job = deps.jobs.register({
       name: "secret-rotation",
       impact: "the disk of a removed node may still grant access to the cluster",
       advice:
         "Start the nodes that are down, check this node's disk, and run walrus cli nodes rotate-secret",
     });
-    this.#passwordJob = parts.jobs.register({
+    this.#passwordJob = deps.jobs.register({
       name: "password-rotation",
       impact: "anyone with the removed node's --password-file has full access",
       advice: "Change the password: see docs/operating/secrets.md",
@@ -113,22 +113,22 @@ export class SecretRotation {
 
   start(): void {
     this.#isRunning = true;
-    this.#parts.secret.onRotated = () => this.#onRotated();
+    this.#deps.secret.onRotated = () => this.#onRotated();
     // A handshake may already have delivered a rotation.
-    if (!this.#parts.secret.isSaved) this.#onRotated();
+    if (!this.#deps.secret.isSaved) this.#onRotated();
     this.changed();
   }
 
   stop(): void {
     this.#isRunning = false;
-    this.#parts.secret.onRotated = () => {};
+    this.#deps.secret.onRotated = () => {};
     for (const timer of [this.#retry, ...this.#deadlines]) timer?.cancel();
   }
 
   /** Handles a change of Raft leader, or a change to the nodes or the secret in metadata. */
   changed(): void {
     if (!this.#isRunning) return;
-    const { metadata: { state }, secret, self } = this.#parts;
+    const { metadata: { state }, secret, self } = this.#deps;
     secret.learn(state.secret.rotation);
     if (state.nodes.get(self.id)?.publicKey === self.publicKey) secret.markRegistered();
     void this.#runPendingSteps();
@@ -141,7 +141,7 @@ export class SecretRotation {
    * @throws {RejectedError} if a node has joined, left or restarted meanwhile.
    */
   async rotate(): Promise<RotatedSecret> {
-    const { isLive, metadata, random, secret } = this.#parts;
+    const { isLive, metadata, random, secret } = this.#deps;
     await metadata.refresh();
     const passwords = await this.#passwordFingerprints();
     this.#requireLatestSecret();
@@ -161,7 +161,7 @@ export class SecretRotation {
 
   readonly endpoints: Endpoints = serve(SECRET_RPC, {
     confirm: ({ proof, rotation }, { session }) => {
-      const { secret } = this.#parts;
+      const { secret } = this.#deps;
       secret.learn(rotation);
       if (session === undefined || !isSameProof(proof, this.#proof("confirm", session))) {
         throw new RejectedError("reauthentication failed: the cluster secret does not match");
@@ -172,7 +172,7 @@ export class SecretRotation {
   });
 
   #requireLatestSecret(): void {
-    const { metadata, secret } = this.#parts;
+    const { metadata, secret } = this.#deps;
     const { generation } = metadata.state.secret;
     if (secret.generation >= generation) return;
     throw new RejectedError(
@@ -181,12 +181,12 @@ export class SecretRotation {
   }
 
   #proof(purpose: "confirm" | "confirmed", { transcript }: SecretSession): Uint8Array {
-    return prove(ENCODER.encode(this.#parts.secret.secret), purpose, transcript);
+    return prove(ENCODER.encode(this.#deps.secret.secret), purpose, transcript);
   }
 
   /** ⛔ Closes every connection that used the old secret and does not reauthenticate in time. */
   #onRotated(): void {
-    const { clock, logger, peers, rpcServer, secret: { generation } } = this.#parts;
+    const { clock, logger, peers, rpcServer, secret: { generation } } = this.#deps;
     logger.log("info", "rotated the cluster secret", { generation });
     const isOld = ({ session }: Hello) => session !== undefined && session.generation < generation;
     const why = "The peer did not reauthenticate with the new cluster secret.";
@@ -203,7 +203,7 @@ export class SecretRotation {
   }
 
   #confirmConnections(): void {
-    const { peers, secret } = this.#parts;
+    const { peers, secret } = this.#deps;
     for (const node of peers.nodeIds()) {
       const session = peers.isConnected(node) ? peers.helloOf(node)?.session : undefined;
       const { generation, rotation } = secret;
@@ -219,13 +219,13 @@ export class SecretRotation {
   }
 
   get #mustRotate(): boolean {
-    return this.#parts.raft.isLeader && this.#parts.metadata.state.secret.isDue;
+    return this.#deps.raft.isLeader && this.#deps.metadata.state.secret.isDue;
   }
 
   async #runPendingSteps(): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
-    const { clock, secret } = this.#parts;
+    const { clock, secret } = this.#deps;
     const hasFailed = await this.#job.track(this.#finishRotation()).then(() => false, () => true);
     if (this.#mayBeExposed) await this.#checkPasswords();
     this.#isBusy = false;
@@ -239,7 +239,7 @@ export class SecretRotation {
   }
 
   async #finishRotation(): Promise<void> {
-    const { secret } = this.#parts;
+    const { secret } = this.#deps;
     await undefined; // Yield first, because Raft may be in the middle of applying a command.
     if (this.#isRunning && this.#mustRotate) await this.rotate();
     if (this.#isRunning && !secret.isSaved) await secret.save();
@@ -247,7 +247,7 @@ export class SecretRotation {
   }
 
   async #checkPasswords(): Promise<void> {
-    const { secret } = this.#parts;
+    const { secret } = this.#deps;
     const isListed = secret.history.exposedPasswords.length > 0;
     const own = isListed ? await this.#passwordFingerprints() : [];
     this.#mayBeExposed = own.some((each) => secret.history.exposedPasswords.includes(each));
@@ -256,7 +256,7 @@ export class SecretRotation {
   }
 
   async #passwordFingerprints(): Promise<string[]> {
-    const keys = await this.#parts.passwords.keys();
+    const keys = await this.#deps.passwords.keys();
     return keys.map(({ serverKey }) => prove(serverKey, "fingerprint", []).toHex());
   }
 }

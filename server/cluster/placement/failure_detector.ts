@@ -53,7 +53,7 @@ const DETECTOR_RPC = defineService("failureDetector", {
 });
 
 /** Dependencies of {@link FailureDetector}. */
-export interface FailureDetectorParts {
+export interface FailureDetectorDeps {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes">;
   peers: Pick<Peers, "call" | "lastContactMs" | "nodeIds" | "probe" | "portClosedOf">;
@@ -80,15 +80,15 @@ export class FailureDetector {
   readonly endpoints: Endpoints = serve(DETECTOR_RPC, {
     isPortClosed: (request) => this.#awaitPortClosed(request),
   });
-  readonly #parts: FailureDetectorParts;
+  readonly #deps: FailureDetectorDeps;
   readonly #outages: Map<number, Outage> = new Map();
   /** Time of each node's last long process pause. */
   readonly #lastLongPauseAtMs: Map<number, number> = new Map();
   /** Resolves when this node next finds a peer's port closed. */
   #nextPortClosed = Promise.withResolvers<void>();
 
-  constructor(parts: FailureDetectorParts) {
-    this.#parts = parts;
+  constructor(deps: FailureDetectorDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -96,15 +96,15 @@ export class FailureDetector {
    * itself, never because of a peer's report.
    */
   onPeerPortClosed(node: number): void {
-    this.#parts.raft.onLeaderDown(node);
+    this.#deps.raft.onLeaderDown(node);
     this.#nextPortClosed.resolve();
     this.#nextPortClosed = Promise.withResolvers();
-    if (this.#parts.raft.isLeader) this.#queryVoters(node);
+    if (this.#deps.raft.isLeader) this.#queryVoters(node);
   }
 
   /** Called when this node becomes the Raft leader. */
   onElected(): void {
-    for (const node of this.#parts.peers.nodeIds()) {
+    for (const node of this.#deps.peers.nodeIds()) {
       this.#outageOf(node).confirmingVoters = null;
       this.#queryVoters(node);
       this.msUntilDown(node);
@@ -116,7 +116,7 @@ export class FailureDetector {
    * node's host when one is due. Call it only on the Raft leader.
    */
   msUntilDown(node: number): number {
-    const { clock, config: { failoverMs }, nodeId, peers } = this.#parts;
+    const { clock, config: { failoverMs }, nodeId, peers } = this.#deps;
     if (node === nodeId) return Infinity;
     const outage = this.#outageOf(node);
     if (this.#hasMajority(node, outage)) return 0;
@@ -140,7 +140,7 @@ export class FailureDetector {
   }
 
   #outageOf(node: number): Outage {
-    const { config, peers } = this.#parts;
+    const { config, peers } = this.#deps;
     const sinceMs = peers.lastContactMs(node);
     const previous = this.#outages.get(node);
     if (previous?.sinceMs === sinceMs) return previous;
@@ -156,20 +156,20 @@ export class FailureDetector {
   /** ⛔ One voter is not enough. Otherwise restarting a firewall between two nodes would cause a failover. */
   #hasMajority(node: number, { confirmingVoters }: Outage): boolean {
     if (confirmingVoters === null || this.#processWithClosedPort(node) === null) return false;
-    const { voters } = this.#parts.raft.status.config;
+    const { voters } = this.#deps.raft.status.config;
     return voters.filter((id) => confirmingVoters.has(id)).length >= majorityOf(voters.length);
   }
 
   /** Returns the node's registered process if this node has found its port closed, otherwise `null`. */
   #processWithClosedPort(node: number): NodeProcess | null {
-    const nodeEpoch = this.#parts.peers.portClosedOf(node);
-    const isRegistered = this.#parts.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
+    const nodeEpoch = this.#deps.peers.portClosedOf(node);
+    const isRegistered = this.#deps.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
     return nodeEpoch !== null && isRegistered ? { node, nodeEpoch } : null;
   }
 
   /** Queries the voters, once per outage. If too few confirm the closed port, the timeout applies. */
   #queryVoters(node: number): void {
-    const { nodeId, onNodeDown, peers, raft } = this.#parts;
+    const { nodeId, onNodeDown, peers, raft } = this.#deps;
     const closedProcess = this.#processWithClosedPort(node);
     const outage = this.#outageOf(node);
     if (closedProcess === null || outage.confirmingVoters !== null) return;
@@ -188,7 +188,7 @@ export class FailureDetector {
   }
 
   async #awaitPortClosed({ node, nodeEpoch }: NodeProcess): Promise<boolean> {
-    const { clock, config, peers } = this.#parts;
+    const { clock, config, peers } = this.#deps;
     const deadlineMs = clock.nowMs() + config.failoverMs;
     for (let next = null; peers.portClosedOf(node) !== nodeEpoch;) {
       // `stop()` resolves the promise without replacing it.

@@ -24,7 +24,7 @@ const DOUBLINGS_MAX = 6;
 const RECEIVER_FREE_SHARE_MIN = 1.5 * FREE_SHARE_MIN;
 
 /** Dependencies of {@link LeaderBalancer}. */
-export interface LeaderBalancerParts {
+export interface LeaderBalancerDeps {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads">;
   liveness: Pick<Liveness, "availableNodes" | "isLost" | "isLongUnavailable">;
@@ -36,7 +36,7 @@ export interface LeaderBalancerParts {
 
 /** Tracks cluster stability and this node's leader load. `Housekeeping` requests a plan at each periodic check. */
 export class LeaderBalancer {
-  readonly #parts: LeaderBalancerParts;
+  readonly #deps: LeaderBalancerDeps;
   /** Fingerprint of the nodes at the last check: their ids, node epochs, and whether they are lost. */
   #nodes = "";
   /** Time since which the fingerprint has been unchanged. */
@@ -51,8 +51,8 @@ export class LeaderBalancer {
    */
   #timesUndone = 0;
 
-  constructor(parts: LeaderBalancerParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderBalancerDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -60,7 +60,7 @@ export class LeaderBalancer {
    * removed, because clients and replicas need time to settle, and a rolling restart may be in progress.
    */
   plan(): LeaderMoves | null {
-    const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#parts;
+    const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#deps;
     const { draining, leads, nodes } = metadata();
     const available = liveness.availableNodes();
     const nowMs = clock.nowMs();

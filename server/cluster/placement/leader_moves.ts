@@ -27,7 +27,7 @@ export function isOverloadedLeader(
 }
 
 /** The inputs of a {@link LeaderMoves} plan. */
-export interface LeaderMovesParts {
+export interface LeaderMovesDeps {
   /** The node that transfers leadership. */
   node: number;
   /** The nodes that accept new segments, including this one. */
@@ -57,7 +57,7 @@ interface Planned {
  * to the average. The next most loaded node starts its transfers when metadata reflects the change.
  */
 export class LeaderMoves {
-  readonly #parts: LeaderMovesParts;
+  readonly #deps: LeaderMovesDeps;
   readonly #leaders: readonly number[];
   readonly #others: readonly number[];
   readonly #all: Planned;
@@ -68,12 +68,12 @@ export class LeaderMoves {
   /** The planned transfers: the partition, the segment that is sealed, and the new leader. */
   readonly #transfers: { partition: PartitionInfo; segment: number; next: number }[] = [];
 
-  constructor(parts: LeaderMovesParts) {
-    this.#parts = parts;
-    this.#leaders = parts.leaders ?? parts.available;
-    this.#others = this.#leaders.filter((id) => id !== parts.node).sort((a, b) => a - b);
-    this.#all = { counts: parts.leads.copy(), hasTransferred: false };
-    this.#left = parts.movesMax;
+  constructor(deps: LeaderMovesDeps) {
+    this.#deps = deps;
+    this.#leaders = deps.leaders ?? deps.available;
+    this.#others = this.#leaders.filter((id) => id !== deps.node).sort((a, b) => a - b);
+    this.#all = { counts: deps.leads.copy(), hasTransferred: false };
+    this.#left = deps.movesMax;
   }
 
   /** Whether the plan corrects an imbalance within a topic. */
@@ -86,8 +86,8 @@ export class LeaderMoves {
    * the Raft leader may reach only some of them. A failover can choose any node, not only this one.
    */
   get wereUndone(): boolean {
-    return this.#parts.available.some((node) => {
-      if (node === this.#parts.node) return false;
+    return this.#deps.available.some((node) => {
+      if (node === this.#deps.node) return false;
       const transferred = this.#transfers.filter(({ next }) => next === node);
       const lost = transferred.filter(({ partition, segment }) => {
         const { leader, number } = openSegmentOf(partition);
@@ -100,7 +100,7 @@ export class LeaderMoves {
   /** Returns the partition's new leader, or `null` if leadership stays on this node. */
   nextLeaderOf(partition: PartitionInfo): number | null {
     const { topic } = partition;
-    const { isOfAllTopics, node } = this.#parts;
+    const { isOfAllTopics, node } = this.#deps;
     // Do not move internal topics, because their leaders are group coordinators.
     if (this.#left === 0 || isInternal(topic.name)) return null;
     if (partition.assigned !== undefined) {
@@ -134,7 +134,7 @@ export class LeaderMoves {
   /** Moves a partition back to its explicitly assigned nodes when they are available again. */
   #returnToAssigned(partition: PartitionInfo, assigned: readonly number[]): number | null {
     const { leader, replicas } = openSegmentOf(partition);
-    const wanted = assigned.filter((id) => this.#parts.available.includes(id));
+    const wanted = assigned.filter((id) => this.#deps.available.includes(id));
     const [first = leader] = wanted;
     const isThere = first === leader && wanted.every((id) => replicas.includes(id));
     return isThere ? null : this.#transfer(partition, first);
@@ -151,7 +151,7 @@ export class LeaderMoves {
     { counts, hasTransferred }: Planned,
     isAllowed: (id: number) => boolean,
   ): number | null {
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     const count = counts.of(node);
     const leadsMost = this.#others.every((id) =>
       counts.of(id) < count || (counts.of(id) === count && id > node)

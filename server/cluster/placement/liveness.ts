@@ -16,7 +16,7 @@ import type { Peers } from "../../rpc/mod.ts";
 export const UNREACHABLE_MS = 10_000;
 
 /** Dependencies of {@link Liveness}. */
-export interface LivenessParts {
+export interface LivenessDeps {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining">;
   peers: Pick<
@@ -44,13 +44,13 @@ export interface LivenessParts {
 
 /** This node's view of which nodes are live, available or lost. Placement, repair and failover query it. */
 export class Liveness {
-  readonly #parts: LivenessParts;
+  readonly #deps: LivenessDeps;
   /** Start time of this node. Time without contact is never measured from an earlier time. */
   readonly #startedMs: number;
 
-  constructor(parts: LivenessParts) {
-    this.#parts = parts;
-    this.#startedMs = parts.clock.nowMs();
+  constructor(deps: LivenessDeps) {
+    this.#deps = deps;
+    this.#startedMs = deps.clock.nowMs();
   }
 
   /**
@@ -66,7 +66,7 @@ export class Liveness {
    * - A paused process. It keeps its existing segments for a while.
    */
   availableNodes(): number[] {
-    const { config, unavailableNodes, metadata, nodeId, own, peers } = this.#parts;
+    const { config, unavailableNodes, metadata, nodeId, own, peers } = this.#deps;
     const { draining, nodes } = metadata();
     const inContact = [...nodes.values()].filter((node) =>
       !unavailableNodes.has(node) && (node.id === nodeId ||
@@ -83,13 +83,13 @@ export class Liveness {
 
   /** Whether the node is connected and has had recent contact. It may be draining or stopping. */
   isLive(node: number): boolean {
-    const { nodeId, peers } = this.#parts;
+    const { nodeId, peers } = this.#deps;
     return node === nodeId || (peers.isConnected(node) && peers.hadContact(node));
   }
 
   /** Returns the time since the last contact with the node, capped at this node's uptime, in milliseconds. */
   silentMs(node: number): number {
-    const { clock, nodeId, peers } = this.#parts;
+    const { clock, nodeId, peers } = this.#deps;
     if (node === nodeId) return 0;
     return clock.nowMs() - Math.max(this.#startedMs, peers.lastContactMs(node));
   }
@@ -99,13 +99,13 @@ export class Liveness {
    * send to this node, but receives no records.
    */
   absentMs(node: number): number {
-    const { clock, peers } = this.#parts;
+    const { clock, peers } = this.#deps;
     return Math.max(this.silentMs(node), clock.nowMs() - peers.disconnectedSinceMs(node));
   }
 
   /** Whether the node has been absent for longer than `repairAfterMs`, so that its replicas are replaced. */
   isLost(node: number): boolean {
-    return this.absentMs(node) > this.#parts.config.repairAfterMs;
+    return this.absentMs(node) > this.#deps.config.repairAfterMs;
   }
 
   /**
@@ -118,7 +118,7 @@ export class Liveness {
    * - The node's disk is stalled. It acknowledges no Raft entries, and may not learn which segments it leads.
    */
   usableMsLeft(node: number): number {
-    const { clock, nodeId, peers, raft } = this.#parts;
+    const { clock, nodeId, peers, raft } = this.#deps;
     if (node === nodeId) return Infinity;
     const unreachableAtMs = peers.disconnectedSinceMs(node) + UNREACHABLE_MS;
     const isolatedAtMs = Math.max(this.#startedMs, peers.lastCalledMs(node)) + UNREACHABLE_MS;
@@ -128,7 +128,7 @@ export class Liveness {
 
   /** Whether the node has announced unavailability for so long that its replicas are replaced, although it is live. */
   isLongUnavailable(node: number): boolean {
-    const { clock, config } = this.#parts;
+    const { clock, config } = this.#deps;
     return clock.nowMs() - this.#failoverAtMs(node) > config.repairAfterMs;
   }
 
@@ -137,7 +137,7 @@ export class Liveness {
    * node counts as full, because it will be down soon.
    */
   isClusterDiskFull(replicas: number): boolean {
-    const { clock, unavailableNodes, metadata, nodeId, own } = this.#parts;
+    const { clock, unavailableNodes, metadata, nodeId, own } = this.#deps;
     if (!own.isDiskFull && unavailableNodes.isEmpty) return false;
     const inContact = [...metadata().nodes.keys()].filter((id) => this.isLive(id));
     const withSpace = inContact.filter((id) =>
@@ -148,7 +148,7 @@ export class Liveness {
   }
 
   #failoverAtMs(node: number): number {
-    const { unavailableNodes, metadata } = this.#parts;
+    const { unavailableNodes, metadata } = this.#deps;
     return unavailableNodes.failoverAtMs(metadata().nodes.get(node));
   }
 }

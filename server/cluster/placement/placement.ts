@@ -75,7 +75,7 @@ export function placeReplicas(
 type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">>;
 
 /** Dependencies of {@link Placer}. */
-export interface PlacerParts {
+export interface PlacerDeps {
   metadata: () => MetadataState;
   liveness: Pick<Liveness, "isLive" | "availableNodes">;
   volumes: Pick<Volumes, "of">;
@@ -83,15 +83,15 @@ export interface PlacerParts {
 
 /** Chooses the nodes of new segments, for topic creation, rollovers and recoveries. It keeps no state. */
 export class Placer {
-  readonly #parts: PlacerParts;
+  readonly #deps: PlacerDeps;
 
-  constructor(parts: PlacerParts) {
-    this.#parts = parts;
+  constructor(deps: PlacerDeps) {
+    this.#deps = deps;
   }
 
   /** Returns a snapshot of the nodes' zones, hosts and volumes. Reuse it when placing many segments. */
   topology(): Topology {
-    const { metadata, volumes } = this.#parts;
+    const { metadata, volumes } = this.#deps;
     return new Topology(metadata().nodes.values(), (id) => volumes.of(id));
   }
 
@@ -108,7 +108,7 @@ export class Placer {
       topic?: TopicInfo | undefined;
     },
   ): FirstNodes[] {
-    const { partitions: { size: turn } } = this.#parts.metadata();
+    const { partitions: { size: turn } } = this.#deps.metadata();
     const nodes = this.#nodes();
     const available = nodes.topology.leadersAmong(nodes.available);
     const firstIndex = topic?.partitions.length ?? 0;
@@ -151,7 +151,7 @@ export class Placer {
     partition: PartitionInfo,
     { available, topology }: Pick<Nodes, "available" | "topology">,
   ): number {
-    const { leads, queues } = this.#parts.metadata();
+    const { leads, queues } = this.#deps.metadata();
     const { assigned, topic: { partitions } } = partition;
     const { leader: current } = openSegmentOf(partition);
     // An explicit assignment takes priority over free space.
@@ -166,7 +166,7 @@ export class Placer {
   }
 
   #nodes(): Nodes {
-    const { liveness, metadata } = this.#parts;
+    const { liveness, metadata } = this.#deps;
     const { nodes, draining } = metadata();
     return {
       all: [...nodes.keys()].filter((id) => !draining.has(id)),

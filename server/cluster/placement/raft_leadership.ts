@@ -13,7 +13,7 @@ import { nextLeader } from "./leader_balance.ts";
 const STEP_DOWN_EVERY_MS = 30_000;
 
 /** Dependencies of {@link RaftLeadership}. */
-export interface RaftLeadershipParts {
+export interface RaftLeadershipDeps {
   nodeId: number;
   raft: Pick<RaftNode, "status" | "transferLeadership">;
   availableNodes: () => number[];
@@ -22,16 +22,16 @@ export interface RaftLeadershipParts {
 
 /** Transfers Raft leadership on request, and limits the rate of step-downs. */
 export class RaftLeadership {
-  readonly #parts: RaftLeadershipParts;
+  readonly #deps: RaftLeadershipDeps;
   #nextStepMs = -Infinity;
 
-  constructor(parts: RaftLeadershipParts) {
-    this.#parts = parts;
+  constructor(deps: RaftLeadershipDeps) {
+    this.#deps = deps;
   }
 
   /** Transfers leadership to another available voter. Does nothing if there is none or this node is not the leader. */
   async transfer(): Promise<void> {
-    const { availableNodes, nodeId, raft } = this.#parts;
+    const { availableNodes, nodeId, raft } = this.#deps;
     const { config, role } = raft.status;
     if (role !== "leader") return;
     const next = nextLeader(nodeId, availableNodes().filter((id) => config.voters.includes(id)));
@@ -46,7 +46,7 @@ export class RaftLeadership {
    * configuration. Step-downs are rate-limited, because the peer may reject every node until an operator removes it.
    */
   async stepDownIfRejected(): Promise<void> {
-    const { clock, raft } = this.#parts;
+    const { clock, raft } = this.#deps;
     const nowMs = clock.nowMs();
     if (raft.status.role !== "leader" || nowMs < this.#nextStepMs) return;
     this.#nextStepMs = nowMs + STEP_DOWN_EVERY_MS;

@@ -15,7 +15,7 @@ import { FREE_SHARE_MIN, type Volume } from "./topology.ts";
 const VOLUME_RPC = defineService("volumes", { report: oneWay<Volume>() });
 
 /** Dependencies of {@link Volumes}. */
-export interface VolumesParts {
+export interface VolumesDeps {
   nodeId: number;
   peers: Pick<Peers, "nodeIds" | "send">;
   /** Measures this node's volume. Returns `null` if the operating system does not report it. */
@@ -29,14 +29,14 @@ export class Volumes {
   readonly endpoints: Endpoints = serve(VOLUME_RPC, {
     report: (volume, { nodeId }) => this.#record(nodeId, volume),
   });
-  readonly #parts: VolumesParts;
+  readonly #deps: VolumesDeps;
   readonly #job: BackgroundJob;
   readonly #byNode: Map<number, Volume> = new Map();
   #isLow = false;
 
-  constructor(parts: VolumesParts) {
-    this.#parts = parts;
-    this.#job = parts.jobs.register({
+  constructor(deps: VolumesDeps) {
+    this.#deps = deps;
+    this.#job = deps.jobs.register({
       name: "volume-report",
       impact: "replica placement has no current value for the node's free space",
       advice: "Check the node's disk",
@@ -55,7 +55,7 @@ export class Volumes {
   }
 
   async #report(): Promise<void> {
-    const { logger, measure, nodeId, peers } = this.#parts;
+    const { logger, measure, nodeId, peers } = this.#deps;
     const volume = await measure();
     const others = peers.nodeIds();
     for (const id of this.#byNode.keys()) if (!others.includes(id)) this.#byNode.delete(id);

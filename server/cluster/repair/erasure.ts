@@ -18,7 +18,7 @@ const CHECKS_PER_PASS = 6;
 const FIRST_DELAY_MS = 1000;
 
 /** Dependencies of {@link startErasure}. */
-export interface ErasureParts {
+export interface ErasureDeps {
   readonly store: Pick<LogStore, "erase">;
   readonly jobs: BackgroundJobs;
   readonly clock: Clock;
@@ -27,8 +27,8 @@ export interface ErasureParts {
 }
 
 /** Starts the job, and returns a function that stops it. The job is local, so it also runs without a quorum. */
-export function startErasure(parts: ErasureParts): () => void {
-  const { clock, jobs, store } = parts, intervalMs = CHECKS_PER_PASS * parts.checkIntervalMs;
+export function startErasure(deps: ErasureDeps): () => void {
+  const { clock, jobs, store } = deps, intervalMs = CHECKS_PER_PASS * deps.checkIntervalMs;
   const job = jobs.register({
     name: "erasure",
     impact: "deleted messages remain in the data files",

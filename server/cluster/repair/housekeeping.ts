@@ -18,7 +18,7 @@ import { targetReplicas } from "./repair_plan.ts";
 export const RESPREAD_PER_CHECK = 250;
 
 /** Dependencies of {@link Housekeeping}. */
-export interface HousekeepingParts {
+export interface HousekeepingDeps {
   metadata: Pick<Metadata, "refresh" | "state">;
   segments: Pick<Segments, "check" | "replicas">;
   liveness: Pick<Liveness, "isLost" | "isLongUnavailable" | "availableNodes">;
@@ -36,7 +36,7 @@ export interface HousekeepingParts {
 
 /** Owns the timer of the node's periodic check, and runs the maintenance jobs on it. */
 export class Housekeeping {
-  readonly #parts: HousekeepingParts;
+  readonly #deps: HousekeepingDeps;
   readonly #checkJob: BackgroundJob;
   readonly #cleanupJob: BackgroundJob;
   readonly #expiryJob: BackgroundJob;
@@ -45,19 +45,19 @@ export class Housekeeping {
   #mustCheckAgain = false;
   #isCollecting = false;
 
-  constructor(parts: HousekeepingParts) {
-    this.#parts = parts;
-    this.#checkJob = parts.jobs.register({
+  constructor(deps: HousekeepingDeps) {
+    this.#deps = deps;
+    this.#checkJob = deps.jobs.register({
       name: "segment-check",
       impact: "retention, time-based rollover and leader balancing have stopped",
       advice: "Restart the node, and report this as a bug",
     });
-    this.#cleanupJob = parts.jobs.register({
+    this.#cleanupJob = deps.jobs.register({
       name: "replica-cleanup",
       impact: "deleted and moved segments remain on disk",
       advice: "Check the node's disk",
     });
-    this.#expiryJob = parts.jobs.register({
+    this.#expiryJob = deps.jobs.register({
       name: "offset-expiry",
       impact: "unused committed offsets, groups and transactional ids do not expire",
       advice: "Check the consumer groups: their coordinator cannot read or write its log",
@@ -66,7 +66,7 @@ export class Housekeeping {
   }
 
   start(): void {
-    const { clock, everyMs, expireOffsets, jobs, meter, segments, volumes } = this.#parts;
+    const { clock, everyMs, expireOffsets, jobs, meter, segments, volumes } = this.#deps;
     meter.maybeSample(clock.nowMs());
     volumes.maybeReport();
     this.#timer = clock.after(everyMs, () => {
@@ -103,7 +103,7 @@ export class Housekeeping {
   }
 
   async #checkAll(): Promise<void> {
-    const { balancer, clock, logger, metadata, segments } = this.#parts;
+    const { balancer, clock, logger, metadata, segments } = this.#deps;
     const moves = balancer.plan();
     // Cache the results by replica set, because thousands of partitions share a few sets.
     const results = new OncePerTurn(clock, () => new Map<string, boolean>());
@@ -143,7 +143,7 @@ export class Housekeeping {
 
   /** Returns a predicate, valid for one event loop turn, for whether `Topology` would place the next segment better. */
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
-    const { liveness, placer } = this.#parts;
+    const { liveness, placer } = this.#deps;
     const topology = placer.topology(), available = liveness.availableNodes();
     const results = new Map<readonly number[], Misplacement | null>();
     const misplacementOf = (set: readonly number[]) => topology.misplacement(set, available);
@@ -158,7 +158,7 @@ export class Housekeeping {
 
   /** Whether a rollover would improve the replica set, because it has the wrong size, or lost or draining nodes. */
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean {
-    const { liveness, metadata: { state }, placer } = this.#parts;
+    const { liveness, metadata: { state }, placer } = this.#deps;
     if (replicas.length < targetReplicas(state, partition, liveness)) return true;
     if (replicas.length > partition.topic.replicationFactor) return true;
     const leavingOf = (ids: readonly number[]) => ids.filter((id) => state.draining.has(id)).length;
@@ -172,7 +172,7 @@ export class Housekeeping {
   /** Refreshes metadata, then deletes the local replicas that are no longer assigned to this node. */
   async #collectGarbage(): Promise<void> {
     if (this.#isCollecting) return;
-    const { metadata, segments } = this.#parts;
+    const { metadata, segments } = this.#deps;
     this.#isCollecting = true;
     // Skip the cleanup without a quorum. `check` reports a lost quorum separately.
     const isFresh = await metadata.refresh().then(() => true, () => false);

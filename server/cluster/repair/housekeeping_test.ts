@@ -6,7 +6,7 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { Topology } from "../placement/mod.ts";
 import type { PlacementAdvice } from "../../replication/leader/segments.ts";
-import { Housekeeping, type HousekeepingParts, RESPREAD_PER_CHECK } from "./housekeeping.ts";
+import { Housekeeping, type HousekeepingDeps, RESPREAD_PER_CHECK } from "./housekeeping.ts";
 
 /** Nodes 1 to 4, and a partition with replication factor 3. The next segment would be on `next`. */
 function housekeeping(change: {
@@ -17,7 +17,7 @@ function housekeeping(change: {
 }): (replicas: number[]) => boolean {
   const { draining = [], full = [], lost = [], next = [] } = change;
   const ids = [1, 2, 3, 4];
-  const parts = fake<HousekeepingParts>({
+  const deps = fake<HousekeepingDeps>({
     jobs: silentJobs(new SimClock()),
     metadata: {
       state: { nodes: new Map(ids.map((id) => [id, {}])), draining: new Set(draining) },
@@ -30,7 +30,7 @@ function housekeeping(change: {
     placer: { placeNext: () => ({ leader: next[0]!, replicas: next }) },
   });
   const partition = { topic: { replicationFactor: 3 } } as PartitionInfo;
-  return (replicas) => new Housekeeping(parts).isMisplaced(partition, replicas);
+  return (replicas) => new Housekeeping(deps).isMisplaced(partition, replicas);
 }
 
 Deno.test("Housekeeping.isMisplaced() finds segments that could be on better nodes", () => {
@@ -62,7 +62,7 @@ async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}):
     for (let i = 0; i < 1000; i++) if (advice.isMisplaced(partition, [1, 2, 3])) sealed++;
     return Promise.resolve(0);
   };
-  const parts = fake<HousekeepingParts>({
+  const deps = fake<HousekeepingDeps>({
     clock,
     jobs: silentJobs(clock),
     logger: silentLogger,
@@ -79,7 +79,7 @@ async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}):
       placeNext: () => ({ replicas: next }),
     },
   });
-  await clock.settle(new Housekeeping(parts).checkSegments());
+  await clock.settle(new Housekeeping(deps).checkSegments());
   return sealed;
 }
 
@@ -104,13 +104,13 @@ Deno.test("Housekeeping.checkSegments() queues another check instead of running 
     return 0;
   };
   const balancer = { plan: () => null };
-  const parts = fake<HousekeepingParts>({
+  const deps = fake<HousekeepingDeps>({
     clock,
     jobs: silentJobs(clock),
     balancer,
     segments: { check },
   });
-  const housekeeping = new Housekeeping(parts);
+  const housekeeping = new Housekeeping(deps);
   const checked = housekeeping.checkSegments();
   housekeeping.checkSegments();
   housekeeping.checkSegments();

@@ -51,7 +51,7 @@ export interface PlannedMove {
 }
 
 /** The inputs of a {@link MovePlan}. */
-export interface MovePlanParts {
+export interface MovePlanDeps {
   topology: Topology;
   /** Live nodes that are not draining. A segment moves only if all its replicas are on these nodes. */
   sources: readonly number[];
@@ -75,7 +75,7 @@ export class MovePlan {
   segments = 0;
   /** Number of segments that need a move for rule 1, including those beyond {@link PLANNED_MOVES_MAX}. */
   misplaced = 0;
-  readonly #parts: MovePlanParts;
+  readonly #deps: MovePlanDeps;
   /** The targets above {@link FREE_SHARE_FLOOR}. */
   readonly #targetsWithSpace: readonly number[];
   /** Bytes on each source after the planned moves. */
@@ -89,9 +89,9 @@ export class MovePlan {
   /** Cache of the moves for space that a replica set allows, best first. Each planned move clears it. */
   readonly #pairs: Map<readonly number[], NodePair[]> = new Map();
 
-  constructor(parts: MovePlanParts) {
-    this.#parts = parts;
-    const { sources, targets, topology } = parts;
+  constructor(deps: MovePlanDeps) {
+    this.#deps = deps;
+    const { sources, targets, topology } = deps;
     this.#targetsWithSpace = targets.filter((id) => topology.freeShareOf(id) >= FREE_SHARE_FLOOR);
     this.#heldBytes = new Map(sources.map((id) => [id, 0]));
     const areReported = sources.every((id) => topology.volumeOf(id) !== undefined);
@@ -114,14 +114,14 @@ export class MovePlan {
 
   /** The difference between the largest and the smallest load, as a fraction of the largest. */
   get imbalance(): number {
-    const loads = this.#parts.sources.map((id) => this.#loadOf(id));
+    const loads = this.#deps.sources.map((id) => this.#loadOf(id));
     const largest = Math.max(0, ...loads);
     return largest === 0 ? 0 : 1 - Math.min(...loads) / largest;
   }
 
   /** Whether any two nodes differ enough for a move. If not, {@link balance} would find none. */
   get isUneven(): boolean {
-    const { sources, targets } = this.#parts;
+    const { sources, targets } = this.#deps;
     return sources.some((from) => targets.some((to) => this.#isWorthMoving({ from, to })));
   }
 
@@ -139,7 +139,7 @@ export class MovePlan {
     if (assignedMove === null) return;
     this.misplaced++;
     if (this.#forPlacement.length >= PLANNED_MOVES_MAX || !mayMove) return;
-    const pair = assignedMove ?? this.#parts.topology.bestMove(
+    const pair = assignedMove ?? this.#deps.topology.bestMove(
       { partition: partition.name, segment: segment.number },
       { replicas: segment.replicas, candidates: this.#targetsWithSpace },
     );
@@ -173,7 +173,7 @@ export class MovePlan {
 
   #hasBetterSpread(replicas: readonly number[]): boolean {
     return this.#isCrowded.getOrInsertComputed(replicas, () => {
-      const reason = this.#parts.topology.misplacement(replicas, this.#targetsWithSpace);
+      const reason = this.#deps.topology.misplacement(replicas, this.#targetsWithSpace);
       return reason === "zone" || reason === "machine";
     });
   }
@@ -193,13 +193,13 @@ export class MovePlan {
   #pairsOf(replicas: readonly number[]): NodePair[] {
     const urgencyOf = ({ from }: NodePair) => Number(this.#isLowOnSpace(from));
     const gapOf = ({ from, to }: NodePair) => this.#loadOf(from) - this.#loadOf(to);
-    return replicas.flatMap((from) => this.#parts.targets.map((to) => ({ from, to })))
+    return replicas.flatMap((from) => this.#deps.targets.map((to) => ({ from, to })))
       .filter((pair) => this.#isWorthMoving(pair) && this.#isAllowed(replicas, pair))
       .sort((a, b) => urgencyOf(b) - urgencyOf(a) || gapOf(b) - gapOf(a));
   }
 
   #isAllowed(replicas: readonly number[], pair: NodePair): boolean {
-    return !replicas.includes(pair.to) && this.#parts.topology.keepsSpread(replicas, pair);
+    return !replicas.includes(pair.to) && this.#deps.topology.keepsSpread(replicas, pair);
   }
 
   #isWorthMoving({ from, to }: NodePair): boolean {
@@ -207,9 +207,9 @@ export class MovePlan {
     if (this.#isLowOnSpace(from)) return true;
     if (this.#forPlacement.length > 0) return false;
     const load = this.#loadOf(from), gap = load - this.#loadOf(to);
-    if (this.#parts.isBalancing || this.#forSpace.length > 0) return gap > IMBALANCE.end * load;
+    if (this.#deps.isBalancing || this.#forSpace.length > 0) return gap > IMBALANCE.end * load;
     return gap > IMBALANCE.begin * load &&
-      gap * this.#sizes.get(from)! >= this.#parts.imbalanceBytesMin;
+      gap * this.#sizes.get(from)! >= this.#deps.imbalanceBytesMin;
   }
 
   #loadOf(node: number, moreBytes = 0): number {
@@ -222,7 +222,7 @@ export class MovePlan {
 
   /** Returns the free fraction after the planned moves. An unknown volume counts as empty. */
   #freeShareOf(node: number, moreBytes = 0): number {
-    return this.#parts.topology.freeShareOf(node, (this.#gainedBytes.get(node) ?? 0) + moreBytes);
+    return this.#deps.topology.freeShareOf(node, (this.#gainedBytes.get(node) ?? 0) + moreBytes);
   }
 }
 

@@ -54,7 +54,7 @@ const DOUBLINGS_MAX = 6;
 const FAILURES_MAX = 1000;
 
 /** Dependencies of {@link Rebalancer}. */
-export interface RebalancerParts {
+export interface RebalancerDeps {
   random: Random;
   metadata: Pick<Metadata, "state">;
   view: () => RepairView;
@@ -76,7 +76,7 @@ export interface RebalancerParts {
 export class Rebalancer {
   /** The background job. It tracks failures per target node. */
   readonly job: BackgroundJob;
-  readonly #parts: RebalancerParts;
+  readonly #deps: RebalancerDeps;
   /** Planned moves that have not started. */
   #queue: PlannedMove[] = [];
   #running = 0;
@@ -95,9 +95,9 @@ export class Rebalancer {
   #movesSinceLogged: number | null = null;
   #found = { misplacedSegments: 0, imbalance: 0 };
 
-  constructor(parts: RebalancerParts) {
-    this.#parts = parts;
-    this.job = parts.jobs.register({
+  constructor(deps: RebalancerDeps) {
+    this.#deps = deps;
+    this.job = deps.jobs.register({
       name: "rebalance",
       impact: "sealed segments are not rebalanced across zones and nodes",
       advice: "Moves are retried automatically. Check for a full target disk or a corrupt replica",
@@ -122,7 +122,7 @@ export class Rebalancer {
 
   /** Starts a new plan if one is due. Call it periodically. */
   check(): void {
-    const { clock, metadata: { state: { nodes } } } = this.#parts;
+    const { clock, metadata: { state: { nodes } } } = this.#deps;
     const nowMs = clock.nowMs();
     const text = this.#sources().map((id) => `${id} ${nodes.get(id)!.nodeEpoch}`).join();
     if (text !== this.#nodes.text) {
@@ -144,7 +144,7 @@ export class Rebalancer {
   take(slots: NodeSlots, isRunning: (move: PlannedMove) => boolean): CopyStep[] {
     const steps: CopyStep[] = [];
     if (this.#queue.length === 0) return steps;
-    const view = this.#parts.view();
+    const view = this.#deps.view();
     this.#queue = this.#queue.filter((move) => {
       if (slots.inbound(move.to) > 0) return true;
       const step = isRunning(move) ? null : this.#stepOf(move, { view, slots });
@@ -160,7 +160,7 @@ export class Rebalancer {
 
   /** Records the result of a move. After a failure, its target receives no more moves until the next plan. */
   ended(step: CopyStep, { isDone }: { isDone: boolean }): void {
-    const { clock, everyMs } = this.#parts;
+    const { clock, everyMs } = this.#deps;
     const subject = segmentSubject(step), attempts = this.#failures.get(subject)?.attempts ?? 0;
     this.#running--;
     this.#failures.delete(subject);
@@ -172,7 +172,7 @@ export class Rebalancer {
     this.#nextPlanMs = clock.nowMs() + everyMs;
     const minMs = BACKOFF_INTERVALS * everyMs;
     const backoff = new Backoff({ minMs, maxMs: minMs * 2 ** DOUBLINGS_MAX });
-    const untilMs = clock.nowMs() + backoff.delayMs(attempts + 1, this.#parts.random);
+    const untilMs = clock.nowMs() + backoff.delayMs(attempts + 1, this.#deps.random);
     this.#failures.set(subject, { to: step.node, untilMs, attempts: attempts + 1 });
   }
 
@@ -181,7 +181,7 @@ export class Rebalancer {
     move: PlannedMove,
     { slots, view }: { view: RepairView; slots: NodeSlots },
   ): CopyStep | null {
-    const { metadata: { state }, moveBytesPerSecond } = this.#parts;
+    const { metadata: { state }, moveBytesPerSecond } = this.#deps;
     const partition = state.partitions.get(move.partition);
     const segment = partition && segmentOf(partition, move.segment);
     if (segment?.replicaChanges !== move.replicaChanges) return null;
@@ -195,13 +195,13 @@ export class Rebalancer {
   }
 
   #sources(): number[] {
-    const { draining, nodes } = this.#parts.metadata.state, { isLive } = this.#parts.view();
+    const { draining, nodes } = this.#deps.metadata.state, { isLive } = this.#deps.view();
     return [...nodes.keys()].filter((id) => isLive(id) && !draining.has(id));
   }
 
   /** Builds a plan in one or two scans of all segments, yielding to the event loop. */
   async #plan(): Promise<void> {
-    const { availableNodes, bounds, clock, everyMs, moveBytesPerSecond, view } = this.#parts;
+    const { availableNodes, bounds, clock, everyMs, moveBytesPerSecond, view } = this.#deps;
     const planning = this.#planning = {};
     // Set this first, so that the next plan is also delayed if this one fails or is abandoned.
     this.#nextPlanMs = clock.nowMs() + everyMs;
@@ -240,7 +240,7 @@ export class Rebalancer {
   }
 
   #adopt({ moves, segments }: MovePlan): void {
-    const { clock, everyMs, logger, onPlanned } = this.#parts;
+    const { clock, everyMs, logger, onPlanned } = this.#deps;
     const nowMs = clock.nowMs();
     this.#queue = moves;
     // Keep a failure while its segment is in backoff or is planned again.
@@ -268,21 +268,21 @@ export class Rebalancer {
   #mayMove({ name: partition }: PartitionInfo, { number: segment }: SegmentInfo): boolean {
     if (this.#failures.size === 0) return true;
     const failure = this.#failures.get(segmentSubject({ partition, segment }));
-    return failure === undefined || failure.untilMs <= this.#parts.clock.nowMs();
+    return failure === undefined || failure.untilMs <= this.#deps.clock.nowMs();
   }
 
   #scanSegments(
     isDone: () => boolean,
     visit: (partition: PartitionInfo, segment: SegmentInfo) => void,
   ): Promise<void> {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#deps;
     function* segments() {
       for (const found of newestFirst(metadata.state)) {
         if (isDone()) return;
         yield found;
       }
     }
-    return clock.turns.forEach(segments(), ({ partition, segment }) => {
+    return clock.scheduler.forEach(segments(), ({ partition, segment }) => {
       if (segment !== undefined) visit(partition, segment);
     });
   }

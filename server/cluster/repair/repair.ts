@@ -19,7 +19,7 @@ import { CallTimeoutError } from "../../rpc/mod.ts";
 import { BUCKET } from "../../replication/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import { NodeSlots } from "./node_slots.ts";
-import { Rebalancer, type RebalanceReport, type RebalancerParts } from "./rebalancer.ts";
+import { Rebalancer, type RebalancerDeps, type RebalanceReport } from "./rebalancer.ts";
 import { hasSealed, RepairList } from "./repair_list.ts";
 import type { RepairView } from "./repair_plan.ts";
 import type { CopyStep, RepairStep } from "./repair_step.ts";
@@ -39,7 +39,7 @@ const RAFT_CHANGE = { timeoutMs: REQUEST_TIMEOUT_MS };
 export const ZONE_WAIT_MS = 3_600_000;
 
 /** Dependencies of {@link Repair}. */
-export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
+export interface RepairDeps extends Pick<RepairView, "isLive" | "isLost"> {
   random: Random;
   nodeId: number;
   raft: RaftNode;
@@ -48,7 +48,7 @@ export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   topology: () => Topology;
   /** See `Liveness.absentMs`. */
   absentMs: (node: number) => number;
-  moves: Pick<RebalancerParts, "availableNodes" | "bounds" | "everyMs" | "moveBytesPerSecond">;
+  moves: Pick<RebalancerDeps, "availableNodes" | "bounds" | "everyMs" | "moveBytesPerSecond">;
   hasBucket?: boolean;
   jobs: BackgroundJobs;
   clock: Clock;
@@ -57,7 +57,7 @@ export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
 
 /** Schedules repair steps and moves, and removes drained nodes. It is active only on the Raft leader. */
 export class Repair {
-  readonly #parts: RepairParts;
+  readonly #deps: RepairDeps;
   /**
    * The repair lists, in order of priority. ⛔ Rehydration from the bucket comes last. It can take days, and must not
    * delay replacing the replicas of a lost node.
@@ -116,24 +116,24 @@ export class Repair {
     }),
   ];
 
-  constructor(parts: RepairParts) {
-    this.#parts = parts;
+  constructor(deps: RepairDeps) {
+    this.#deps = deps;
     // `check` already fails for missing replicas and for a draining node. These jobs only add the reason.
-    this.#job = parts.jobs.register({
+    this.#job = deps.jobs.register({
       name: "repair",
       impact: "missing replicas are not copied, and excess replicas are not deleted",
       advice:
         "Repairs are retried automatically. Check for a full disk or a corrupt source replica",
       severity: "note",
     });
-    this.#removalJob = parts.jobs.register({
+    this.#removalJob = deps.jobs.register({
       name: "node-removal",
       impact: "a drained node cannot leave the cluster",
       advice: "Start or remove the nodes that are down",
       severity: "note",
     });
-    if (parts.hasBucket) this.#lists.push(new RepairList("released"));
-    const shared = { ...parts, ...parts.moves, view: () => this.#view() };
+    if (deps.hasBucket) this.#lists.push(new RepairList("released"));
+    const shared = { ...deps, ...deps.moves, view: () => this.#view() };
     this.#runner = new StepRunner({ ...shared, isActive: () => this.#isActive });
     this.#rebalancer = new Rebalancer({ ...shared, onPlanned: () => this.#startSteps() });
   }
@@ -157,7 +157,7 @@ export class Repair {
    * not track changes, because their lists would grow with every partition that ever existed.
    */
   changed(change: Change | null): void {
-    const { metadata, raft } = this.#parts;
+    const { metadata, raft } = this.#deps;
     if (change !== null) {
       if (!raft.isLeader || change.kind !== "partition") return;
       // Only sealed segments are repaired. Thousands of partitions without any may be created or deleted at once.
@@ -178,11 +178,11 @@ export class Repair {
   }
 
   get #isActive(): boolean {
-    return !this.#isStopped && this.#parts.raft.isLeader;
+    return !this.#isStopped && this.#deps.raft.isLeader;
   }
 
   #check(): void {
-    if (!this.#parts.raft.isLeader) {
+    if (!this.#deps.raft.isLeader) {
       this.#job.retain(() => false);
       this.#rebalancer.reset();
       return this.#removalJob.reset();
@@ -198,14 +198,14 @@ export class Repair {
   }
 
   #view(): RepairView {
-    const { clock, hasBucket, isLive, isLost, topology } = this.#parts;
+    const { clock, hasBucket, isLive, isLost, topology } = this.#deps;
     const isFailing = clock.nowMs() - this.#bucketFailedMs < BUCKET_AVOIDED_MS;
     const bucket = hasBucket ? isFailing ? "failing" : "good" : undefined;
     return { isLive, isLost, isAwaited: (id) => this.#isAwaited(id), topology: topology(), bucket };
   }
 
   #isAwaited(node: number): boolean {
-    const { absentMs, isLive, metadata: { state: { nodes } } } = this.#parts;
+    const { absentMs, isLive, metadata: { state: { nodes } } } = this.#deps;
     const zone = nodes.get(node)?.zone;
     return zone !== undefined && absentMs(node) < ZONE_WAIT_MS &&
       nodes.values().every((other) => other.zone !== zone || !isLive(other.id));
@@ -214,7 +214,7 @@ export class Repair {
   /** Fills the free slots, first with repairs and then with moves. */
   #startSteps(): void {
     if (!this.#isActive) return;
-    const { clock, metadata } = this.#parts, slots = this.#slots, view = this.#view();
+    const { clock, metadata } = this.#deps, slots = this.#slots, view = this.#view();
     const isRunning = (target: Pick<RepairStep, "partition" | "segment">) =>
       this.#running.has(segmentSubject(target));
     for (const list of this.#lists) {
@@ -238,7 +238,7 @@ export class Repair {
     } catch (error) {
       // A failed repair waits for the next check.
       const isSlow = error instanceof CallTimeoutError;
-      const { clock, random } = this.#parts;
+      const { clock, random } = this.#deps;
       return list.failed(step, { nowMs: clock.nowMs(), isSlow, random });
     }
     list.done(step);
@@ -263,7 +263,7 @@ export class Repair {
       await job.track(this.#runner.run(step, () => job.progressed()), subject);
     } catch (error) {
       if (step.kind !== "drop" && step.from === BUCKET && !(error instanceof CopyPostponedError)) {
-        this.#bucketFailedMs = this.#parts.clock.nowMs();
+        this.#bucketFailedMs = this.#deps.clock.nowMs();
       }
       this.#runner.counts.failed++;
       throw error;
@@ -275,7 +275,7 @@ export class Repair {
 
   /** Removes draining nodes that have no replicas: demotes them, removes them from metadata, and then from Raft. */
   async #removeDrained(): Promise<void> {
-    const { metadata } = this.#parts, job = this.#removalJob;
+    const { metadata } = this.#deps, job = this.#removalJob;
     this.#isRemoving = true;
     await job.run(() => this.#removeUnregistered());
     job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
@@ -288,7 +288,7 @@ export class Repair {
   }
 
   async #removeUnregistered(): Promise<void> {
-    const { logger, metadata, raft } = this.#parts;
+    const { logger, metadata, raft } = this.#deps;
     // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft member has been
     // removed. The removal was at least one check ago, so the node has had time to learn of it.
     //
@@ -302,9 +302,9 @@ export class Repair {
   }
 
   async #removeOne(id: number): Promise<void> {
-    if (id === this.#parts.nodeId) return await this.#transferRaftAway();
+    if (id === this.#deps.nodeId) return await this.#transferRaftAway();
     await this.#demoteToLearner(id);
-    await this.#parts.metadata.propose({ kind: "removeNode", id });
+    await this.#deps.metadata.propose({ kind: "removeNode", id });
   }
 
   /**
@@ -312,21 +312,21 @@ export class Repair {
    * could never commit again. The node remains a learner, so that it does learn of its removal.
    */
   async #demoteToLearner(id: number): Promise<void> {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     if (raft.status.config.voters.includes(id)) await raft.removeNode(id, RAFT_CHANGE);
     await raft.addLearner(id, RAFT_CHANGE);
   }
 
   /** Returns the Raft members that are not in the local metadata. */
   #unregisteredMembers(): number[] {
-    const { metadata, raft } = this.#parts;
+    const { metadata, raft } = this.#deps;
     const { voters, learners } = raft.status.config;
     return [...voters, ...learners].filter((id) => !metadata.state.nodes.has(id));
   }
 
   /** Transfers Raft leadership away from this draining node, so that the new leader can remove it. */
   async #transferRaftAway(): Promise<void> {
-    const { metadata, raft, isLive } = this.#parts;
+    const { metadata, raft, isLive } = this.#deps;
     const { draining } = metadata.state;
     const successor = raft.status.config.voters.find((voter) =>
       !draining.has(voter) && isLive(voter)
@@ -341,9 +341,9 @@ export class Repair {
    * command therefore checks again.
    */
   async #holdsAnything(id: number): Promise<boolean> {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#deps;
     let isFound = false;
-    await clock.turns.forEach(metadata.state.partitions.values(), ({ segments }) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), ({ segments }) => {
       isFound ||= segments.some(({ replicas }) => replicas.includes(id));
     });
     return isFound;

@@ -9,7 +9,7 @@ import { BackgroundJobs, RejectedError } from "../../common/mod.ts";
 import { type Change, type Command, type Metadata, MetadataState } from "../../metadata/mod.ts";
 import type { Digest } from "../../replication/mod.ts";
 import { Topology, type Volume } from "../placement/mod.ts";
-import { Repair, type RepairParts, ZONE_WAIT_MS } from "./repair.ts";
+import { Repair, type RepairDeps, ZONE_WAIT_MS } from "./repair.ts";
 import type { RepairLink } from "./step_runner.ts";
 import {
   creation,
@@ -35,7 +35,7 @@ function fourHolders(): MetadataState {
 }
 
 /** Default dependencies. Moves are disabled. */
-function usualParts(state: MetadataState): Pick<RepairParts, "absentMs" | "moves" | "topology"> {
+function usualParts(state: MetadataState): Pick<RepairDeps, "absentMs" | "moves" | "topology"> {
   return {
     topology: () => new Topology(state.nodes.values()),
     absentMs: () => 0,
@@ -52,7 +52,7 @@ function usualParts(state: MetadataState): Pick<RepairParts, "absentMs" | "moves
 function repairAt(
   clock: SimClock,
   state: MetadataState,
-  parts: Partial<RepairLink> & {
+  deps: Partial<RepairLink> & {
     lost: number[];
     logger?: Logger;
     moveBytesPerSecond?: () => number;
@@ -62,13 +62,13 @@ function repairAt(
   },
 ): Repair {
   const usual = usualParts(state);
-  const { moveBytesPerSecond = usual.moves.moveBytesPerSecond } = parts;
+  const { moveBytesPerSecond = usual.moves.moveBytesPerSecond } = deps;
   const repair = new Repair({
     random: NO_JITTER,
     ...usual,
-    topology: () => new Topology(state.nodes.values(), parts.volumeOf),
+    topology: () => new Topology(state.nodes.values(), deps.volumeOf),
     moves: { ...usual.moves, moveBytesPerSecond },
-    jobs: new BackgroundJobs({ clock, logger: parts.logger ?? silentLogger }),
+    jobs: new BackgroundJobs({ clock, logger: deps.logger ?? silentLogger }),
     nodeId: 1,
     raft: fake<RaftNode>({
       isLeader: true,
@@ -77,7 +77,7 @@ function repairAt(
     metadata: fake<Metadata>({
       state,
       propose: (command: Command) => {
-        parts.onPropose?.(command);
+        deps.onPropose?.(command);
         const changes: Change[] = [];
         const outcome = state.apply(command, changes);
         for (const change of changes) repair.changed(change);
@@ -85,14 +85,14 @@ function repairAt(
       },
     }),
     link: {
-      copySlice: parts.copySlice ?? (() => Promise.reject(new Error("nothing is to be copied"))),
-      digest: parts.digest ?? (() => Promise.resolve(WHOLE)),
+      copySlice: deps.copySlice ?? (() => Promise.reject(new Error("nothing is to be copied"))),
+      digest: deps.digest ?? (() => Promise.resolve(WHOLE)),
     },
     clock,
-    logger: parts.logger ?? silentLogger,
-    isLive: (node) => !parts.lost.includes(node),
-    isLost: (node) => parts.lost.includes(node),
-    absentMs: (node) => parts.lost.includes(node) ? clock.nowMs() : 0,
+    logger: deps.logger ?? silentLogger,
+    isLive: (node) => !deps.lost.includes(node),
+    isLost: (node) => deps.lost.includes(node),
+    absentMs: (node) => deps.lost.includes(node) ? clock.nowMs() : 0,
   });
   repair.start();
   return repair;

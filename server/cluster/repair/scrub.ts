@@ -37,7 +37,7 @@ const RATE_EVERY_MS = 60_000;
 const LOST_AFTER_MS = 60_000;
 
 /** Dependencies of {@link Scrub}. */
-export interface ScrubParts {
+export interface ScrubDeps {
   store: LogStore;
   jobs: BackgroundJobs;
   clock: Clock;
@@ -52,7 +52,7 @@ export interface ScrubParts {
 
 /** Runs the scrub passes over the local log store, and owns their rate limit and metrics. */
 export class Scrub {
-  readonly #parts: ScrubParts;
+  readonly #deps: ScrubDeps;
   readonly #job: BackgroundJob;
   readonly #stop = new AbortController();
   /** Earliest start time of the next read. */
@@ -91,10 +91,10 @@ export class Scrub {
     }),
   ];
 
-  constructor(parts: ScrubParts) {
-    this.#parts = parts;
-    this.progress.bytesPerSecond = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
-    this.#job = parts.jobs.register({
+  constructor(deps: ScrubDeps) {
+    this.#deps = deps;
+    this.progress.bytesPerSecond = deps.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
+    this.#job = deps.jobs.register({
       name: "scrub",
       impact: "corruption on this node's disk is detected only when a client reads the data",
       advice: "Check the disk. The next pass starts within a day, or after a restart",
@@ -105,7 +105,7 @@ export class Scrub {
 
   /** Recomputes the automatic rate when it is due. Summing the stored bytes is too slow to do for each read. */
   #updateRate(): void {
-    const { bytesPerSecond, clock, store } = this.#parts;
+    const { bytesPerSecond, clock, store } = this.#deps;
     if (bytesPerSecond !== undefined || clock.nowMs() < this.#nextRateMs) return;
     this.#nextRateMs = clock.nowMs() + RATE_EVERY_MS;
     const storedBytes = store.stats.fileBytes - store.unusedBytes;
@@ -115,7 +115,7 @@ export class Scrub {
 
   /** Starts the scrub, which runs until {@link stop}. Does nothing if the rate is 0. */
   start(): void {
-    if (this.#parts.bytesPerSecond !== 0) {
+    if (this.#deps.bytesPerSecond !== 0) {
       this.#run().catch((error) => {
         if (!this.#stop.signal.aborted) throw error;
       });
@@ -129,7 +129,7 @@ export class Scrub {
 
   /** Runs passes indefinitely. Rejects when the scrub is stopped. */
   async #run(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     await this.#wait(FIRST_PASS_AFTER_MS);
     for (;;) {
       const startMs = clock.nowMs();
@@ -139,7 +139,7 @@ export class Scrub {
   }
 
   async #pass(): Promise<void> {
-    const { random, store } = this.#parts;
+    const { random, store } = this.#deps;
     const all = store.list().map(({ name }) => name);
     const isOwn = (name: string) => !isSegmentLogName(name) && replicaOfReplacement(name) === null;
     for (const name of all.filter(isOwn)) await this.#readInternal(name);
@@ -155,7 +155,7 @@ export class Scrub {
 
   /** Reads one segment, if it still exists and is sealed. An open segment is read in a later pass, after its seal. */
   async #read(name: string): Promise<void> {
-    const { isSealed, logger, onCorruption, store } = this.#parts;
+    const { isSealed, logger, onCorruption, store } = this.#deps;
     const target = parseSegmentLogName(name)!;
     const log = store.get(name);
     if (!log || !isSealed(target) || log.damage.length > 0) return;
@@ -176,7 +176,7 @@ export class Scrub {
    * reads the log from disk.
    */
   async #readInternal(name: string): Promise<void> {
-    const { logger, store } = this.#parts;
+    const { logger, store } = this.#deps;
     const log = store.get(name);
     const corruption = log ? await this.#readThrough(log, { canRepair: false }) : null;
     if (corruption === null) return;
@@ -228,7 +228,7 @@ export class Scrub {
   async #throttle(bytes: number): Promise<void> {
     this.#job.progressed();
     this.progress.bytes += bytes;
-    const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#parts.clock.nowMs();
+    const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#deps.clock.nowMs();
     this.#updateRate();
     const chargedMs = charged / this.progress.bytesPerSecond * 1000;
     // Credit the time spent reading. Otherwise a high rate could never be reached.
@@ -237,7 +237,7 @@ export class Scrub {
   }
 
   #wait(ms: number): Promise<void> {
-    return sleep(this.#parts.clock, ms, this.#stop.signal);
+    return sleep(this.#deps.clock, ms, this.#stop.signal);
   }
 }
 

@@ -62,7 +62,7 @@ export interface RepairLink {
 }
 
 /** Dependencies of {@link StepRunner}. */
-export interface StepRunnerParts {
+export interface StepRunnerDeps {
   metadata: Pick<Metadata, "propose" | "state">;
   link: RepairLink;
   view: () => RepairView;
@@ -91,16 +91,16 @@ interface TimedSlice {
 export class StepRunner {
   /** Totals since startup. A move also counts as a copy and as a drop. */
   readonly counts = { copied: 0, dropped: 0, failed: 0, moved: 0, movedBytes: 0 };
-  readonly #parts: StepRunnerParts;
+  readonly #deps: StepRunnerDeps;
   readonly #log: AggregatedLog<keyof typeof LOG_TEXTS>;
   /** Bytes copied to a node since its latest volume report, keyed by that report. */
   readonly #unreportedBytes: WeakMap<Volume, number> = new WeakMap();
   /** Remaining bytes of each running copy. */
   readonly #pendingBytes: Map<CopyStep, number> = new Map();
 
-  constructor(parts: StepRunnerParts) {
-    this.#parts = parts;
-    this.#log = new AggregatedLog(parts, LOG_TEXTS);
+  constructor(deps: StepRunnerDeps) {
+    this.#deps = deps;
+    this.#log = new AggregatedLog(deps, LOG_TEXTS);
   }
 
   stop(): void {
@@ -132,7 +132,7 @@ export class StepRunner {
     if (next?.kind === "drop") {
       // ⛔ V2. Query the target again. If this node was paused before the addition, the target may have
       // garbage-collected the copy. Otherwise the digest is usually cached (`SharedDigests`).
-      digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));
+      digests.set(step.node, await this.#deps.link.digest(step.node, sealed.target));
       await this.#drop(next, { sealed: afterAdd, digests });
     }
     if (!isThrottled(step)) return;
@@ -140,7 +140,7 @@ export class StepRunner {
     // Throttle only after the addition, because the target keeps an unregistered copy for a limited time.
     const shortUntilMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
     const isWanted = () =>
-      this.#mayMove(step) && (this.#parts.clock.nowMs() < shortUntilMs || !this.#needsRepair(step));
+      this.#mayMove(step) && (this.#deps.clock.nowMs() < shortUntilMs || !this.#needsRepair(step));
     await this.#throttle(step, { ...lastSlice, onProgress, isWanted });
   }
 
@@ -161,7 +161,7 @@ export class StepRunner {
     step: CopyStep,
     { onProgress, sealed }: { sealed: Sealed; onProgress: () => void },
   ): Promise<TimedSlice | null> {
-    const { clock, isActive, link, moveBytesPerSecond } = this.#parts;
+    const { clock, isActive, link, moveBytesPerSecond } = this.#deps;
     const { from, kind, node } = step, { end, target } = sealed;
     const isSlow = isThrottled(step);
     if (step.isThrottled && moveBytesPerSecond(node) === 0) {
@@ -203,7 +203,7 @@ export class StepRunner {
    * @throws {CopyPostponedError}
    */
   #reserveSpace(step: CopyStep): void {
-    const { state } = this.#parts.metadata, view = this.#parts.view();
+    const { state } = this.#deps.metadata, view = this.#deps.view();
     const volume = view.topology.volumeOf(step.node);
     if (volume === undefined) return;
     const segment = segmentOf(state.partitions.get(step.partition)!, step.segment)!;
@@ -226,7 +226,7 @@ export class StepRunner {
   }
 
   #recordCopied(step: CopyStep, bytes: number): void {
-    const volume = this.#parts.view().topology.volumeOf(step.node);
+    const volume = this.#deps.view().topology.volumeOf(step.node);
     if (volume === undefined) return;
     this.#unreportedBytes.set(volume, (this.#unreportedBytes.get(volume) ?? 0) + bytes);
     const pending = this.#pendingBytes.get(step);
@@ -235,13 +235,13 @@ export class StepRunner {
 
   /** Whether the step's segment needs an unthrottled repair. */
   #needsRepair(step: CopyStep): boolean {
-    if (!this.#parts.metadata.state.partitions.has(step.partition)) return false;
+    if (!this.#deps.metadata.state.partitions.has(step.partition)) return false;
     const next = this.#nextStep(step);
     return next !== null && !isThrottled(next);
   }
 
   #mayMove({ node }: CopyStep): boolean {
-    return this.#parts.isActive() && this.#parts.moveBytesPerSecond(node) > 0;
+    return this.#deps.isActive() && this.#deps.moveBytesPerSecond(node) > 0;
   }
 
   /** Waits until the slice conforms to the rate limit, which may change during the wait. */
@@ -249,7 +249,7 @@ export class StepRunner {
     { node }: CopyStep,
     slice: TimedSlice & { onProgress: () => void; isWanted: () => boolean },
   ): Promise<void> {
-    const { clock, moveBytesPerSecond } = this.#parts;
+    const { clock, moveBytesPerSecond } = this.#deps;
     while (slice.isWanted()) {
       const leftMs = slice.startMs + 1000 * slice.bytes / moveBytesPerSecond(node) - clock.nowMs();
       if (leftMs < 1) return;
@@ -260,7 +260,7 @@ export class StepRunner {
 
   /** ⛔ V1. Verifies that the copy equals a second replica. Returns both digests, by node. */
   async #compare({ from, node }: CopyStep, { end, target }: Sealed): Promise<Map<number, Digest>> {
-    const { link } = this.#parts;
+    const { link } = this.#deps;
     const [original, copy] = await Promise.all([
       link.digest(from, target),
       link.digest(node, target),
@@ -275,7 +275,7 @@ export class StepRunner {
   }
 
   async #add({ from, kind, node }: CopyStep, { expectedChanges, target }: Sealed): Promise<void> {
-    await this.#parts.metadata.propose({ kind: "addReplica", ...target, node, expectedChanges });
+    await this.#deps.metadata.propose({ kind: "addReplica", ...target, node, expectedChanges });
     this.counts.copied++;
     this.#log.add(kind, target, { from: from === BUCKET ? "bucket" : from, to: node });
   }
@@ -294,7 +294,7 @@ export class StepRunner {
     { isSurplus, keepers, node }: DropStep,
     { digests, sealed }: { sealed: Sealed; digests: Map<number, Digest> },
   ): Promise<void> {
-    const { link, metadata } = this.#parts;
+    const { link, metadata } = this.#deps;
     const { end, expectedChanges, target } = sealed;
     const needed = isSurplus ? keepers.length : majorityOf(keepers.length);
     const completeDigests = () =>
@@ -326,7 +326,7 @@ export class StepRunner {
 
   /** Returns the step that repair would now plan for the same segment. */
   #nextStep(step: CopyStep): RepairStep | null {
-    const { state } = this.#parts.metadata, view = this.#parts.view();
+    const { state } = this.#deps.metadata, view = this.#deps.view();
     const partition = state.partitions.get(step.partition)!;
     const segment = segmentOf(partition, step.segment);
     const wanted = targetReplicas(state, partition, view);
@@ -335,12 +335,12 @@ export class StepRunner {
 
   /** Whether the segment still has this log and this replica set. */
   #isUnchanged({ expectedChanges, target }: Sealed): boolean {
-    return segmentWith(this.#parts.metadata.state, target)?.replicaChanges === expectedChanges;
+    return segmentWith(this.#deps.metadata.state, target)?.replicaChanges === expectedChanges;
   }
 
   /** ⛔ Must read the same metadata state as the step's plan, so call it before any RPC. */
   #sealed(step: RepairStep): Sealed {
-    const partition = this.#parts.metadata.state.partitions.get(step.partition)!;
+    const partition = this.#deps.metadata.state.partitions.get(step.partition)!;
     const segment = segmentOf(partition, step.segment);
     const end = segment?.length ?? null;
     assert(end !== null, "only sealed segments are repaired");

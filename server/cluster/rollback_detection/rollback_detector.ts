@@ -32,7 +32,7 @@ const RETRY_MS = 10_000;
 const ROLLBACK_RPC = defineService("rollback", { counter: oneWay({ request: binary(u64) }) });
 
 /** Dependencies of {@link RollbackDetector.start}. */
-export interface RollbackDetectorParts {
+export interface RollbackDetectorDeps {
   clock: Clock;
   jobs: BackgroundJobs;
   peers: Pick<Peers, "nodeIds" | "helloOf" | "send">;
@@ -51,7 +51,7 @@ export class RollbackDetector {
   /** Whether a peer counter has changed since the last write. */
   #hasUnsaved = false;
   #savedMs = -Infinity;
-  #parts: RollbackDetectorParts | null = null;
+  #deps: RollbackDetectorDeps | null = null;
   #job!: BackgroundJob;
   #timer: Timer | null = null;
   #isChecking = false;
@@ -105,9 +105,9 @@ export class RollbackDetector {
    * Starts writing counters. ⛔ Call it only after the cluster has registered this node epoch. Otherwise a copy that
    * runs alongside the original directory would make the original appear rolled back.
    */
-  start(parts: RollbackDetectorParts): void {
-    this.#parts = parts;
-    this.#job = parts.jobs.register({
+  start(deps: RollbackDetectorDeps): void {
+    this.#deps = deps;
+    this.#job = deps.jobs.register({
       name: "rollback-counter",
       impact: "a rollback of this node's data directory may go undetected",
       advice: "Free space on the node's disk",
@@ -117,27 +117,27 @@ export class RollbackDetector {
   }
 
   stop(): void {
-    this.#parts = null;
+    this.#deps = null;
     this.#timer?.cancel();
     this.#timer = null;
   }
 
   /** Handles a membership change. A node without peers writes no counters. */
   nodesChanged(): void {
-    if (this.#parts === null || this.#timer !== null || this.#isChecking) return;
-    if (this.#parts.peers.nodeIds().length === 0) return this.#job.reset();
-    this.#timer = this.#parts.clock.after(this.#delayMs, () => {
+    if (this.#deps === null || this.#timer !== null || this.#isChecking) return;
+    if (this.#deps.peers.nodeIds().length === 0) return this.#job.reset();
+    this.#timer = this.#deps.clock.after(this.#delayMs, () => {
       this.#timer = null;
-      this.#writeAndSend(this.#parts!);
+      this.#writeAndSend(this.#deps!);
     });
   }
 
-  async #writeAndSend(parts: RollbackDetectorParts): Promise<void> {
+  async #writeAndSend(deps: RollbackDetectorDeps): Promise<void> {
     this.#isChecking = true;
     this.#delayMs = COUNTER_EVERY_MS;
     try {
-      await this.#job.track(this.#maybeWrite(parts));
-      if (this.#parts !== null) this.#sendToPeers(parts);
+      await this.#job.track(this.#maybeWrite(deps));
+      if (this.#deps !== null) this.#sendToPeers(deps);
     } catch {
       // The usual cause is a full disk. A failed log store reports its own error.
       this.#delayMs = RETRY_MS;
@@ -152,7 +152,7 @@ export class RollbackDetector {
    * need another counter one second later. Counter writes do not count as appends, including those that save peer
    * counters. Otherwise idle nodes would trigger each other's writes indefinitely.
    */
-  async #maybeWrite({ clock, isRemoved }: RollbackDetectorParts): Promise<void> {
+  async #maybeWrite({ clock, isRemoved }: RollbackDetectorDeps): Promise<void> {
     const before = this.#seen;
     const accepted = this.#seen = this.#store.stats.appends - this.#log.appends;
     const isDue = accepted !== this.#covered;
@@ -175,7 +175,7 @@ export class RollbackDetector {
   }
 
   /** Sends the latest counter to each peer that lacks it, including after a reconnect or a full send queue. */
-  #sendToPeers({ peers }: RollbackDetectorParts): void {
+  #sendToPeers({ peers }: RollbackDetectorDeps): void {
     if (this.#durable === 0) return;
     for (const id of peers.nodeIds()) {
       const hello = peers.helloOf(id);

@@ -16,7 +16,7 @@ import {
   type AppointmentResponse,
   BACKUP_RPC,
   type BackupContext,
-  type BackupParts,
+  type BackupDeps,
   type BackupStatus,
   callerOf,
   type LogEnd,
@@ -132,18 +132,18 @@ export class Backup {
     }),
   ];
 
-  constructor(parts: BackupParts) {
-    const { config, self } = parts;
+  constructor(deps: BackupDeps) {
+    const { config, self } = deps;
     this.context = {
-      ...parts,
+      ...deps,
       ...config.bucket!,
       ...BUCKET_BOUNDS,
       ...config.bounds?.bucket,
       writer: writerOf(self),
-      call: callerOf(parts, this.endpoints),
+      call: callerOf(deps, this.endpoints),
     };
     this.#uploader = new Uploader(this.context, this.#stop.signal);
-    this.#startedMs = parts.clock.nowMs();
+    this.#startedMs = deps.clock.nowMs();
   }
 
   start(): void {

@@ -151,7 +151,7 @@ export type CallNode = <Name extends keyof BackupHandlers>(
 ) => Promise<Awaited<ReturnType<BackupHandlers[Name]>>>;
 
 /** The node's components, with the object store in place of the log store. */
-export interface BackupParts
+export interface BackupDeps
   extends Omit<NodeContext, "metadata" | "peers" | "store">, ObjectSource {
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly peers: Pick<Peers, "call">;
@@ -167,7 +167,7 @@ export interface BackupParts
 }
 
 /** Dependencies and settings shared by all backup and tiered storage components of a node. */
-export interface BackupContext extends BackupParts, BucketConfig, BucketBounds {
+export interface BackupContext extends BackupDeps, BucketConfig, BucketBounds {
   /** See `writerOf()`. */
   readonly writer: string;
   readonly call: CallNode;
@@ -180,7 +180,7 @@ export interface PrefixContext extends BackupContext {
 }
 
 /** Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the same timeout. */
-export function callerOf({ clock, nodeId, peers }: BackupParts, own: Endpoints): CallNode {
+export function callerOf({ clock, nodeId, peers }: BackupDeps, own: Endpoints): CallNode {
   return (async (node, name, request, timeoutMs = REQUEST_TIMEOUT_MS) => {
     const method: RpcMethod<unknown, unknown> = BACKUP_RPC[name];
     if (node !== nodeId) return await method.call(peers, node, request, { timeoutMs });

@@ -3,7 +3,7 @@ import { fake } from "../../../tests/helpers/fake.ts";
 import { loopbackPeers } from "../../../tests/helpers/rpc/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { Backup } from "./backup.ts";
-import { BACKUP_RPC, type BackupParts } from "./backup_calls.ts";
+import { BACKUP_RPC, type BackupDeps } from "./backup_calls.ts";
 import type { ObjectPlan } from "./object_builder.ts";
 
 const MB = 1e6;
@@ -18,7 +18,7 @@ async function rateOf(
   const clock = new SimClock();
   const locate = (from: number) => Promise.resolve({ to: from + 1, lengthBytes: 2 * MB });
   let spreadMs = 0;
-  const backup = new Backup(fake<BackupParts>({
+  const backup = new Backup(fake<BackupDeps>({
     clock,
     nodeId: 1,
     self: { id: 1, nodeEpoch: crypto.randomUUID() },

@@ -48,7 +48,7 @@ const WAIT_MS_MAX = REQUEST_TIMEOUT_MS - 1000;
 const READ_ENDS_MAX = 4096;
 
 /** Dependencies of {@link bucketReadsOf}. */
-export interface BucketReadsParts extends ObjectSource {
+export interface BucketReadsDeps extends ObjectSource {
   metadata: () => Pick<MetadataState, "partitions">;
   clock: Clock;
   /** Receives the outcome of each read. `null` if the caller reports failures itself. */
@@ -66,7 +66,7 @@ interface Stored {
 }
 
 /** State shared by all bucket logs of a node. */
-interface Shared extends BucketReadsParts {
+interface Shared extends BucketReadsDeps {
   readonly waitMsMax: number;
   readonly cache: RangeCache;
   readonly source: BucketSource;
@@ -76,15 +76,15 @@ interface Shared extends BucketReadsParts {
 
 /** Creates the node's readers for segments and manifests in the bucket. */
 export function bucketReadsOf(
-  parts: BucketReadsParts,
+  deps: BucketReadsDeps,
 ): { storedLogs: StoredLogs; manifests: Manifests } {
-  const { cache = new RangeCache(parts.clock), waitMsMax = WAIT_MS_MAX } = parts;
-  const source = new BucketSource({ ...parts, cache, waitMsMax });
+  const { cache = new RangeCache(deps.clock), waitMsMax = WAIT_MS_MAX } = deps;
+  const source = new BucketSource({ ...deps, cache, waitMsMax });
   const readEnds = new BoundedMap<string, number>(READ_ENDS_MAX);
-  const shared: Shared = { ...parts, cache, waitMsMax, source, readEnds };
+  const shared: Shared = { ...deps, cache, waitMsMax, source, readEnds };
   const storedLogs: StoredLogs = (target, { isNonBlocking = false, known } = {}) => {
     const { generation = 0, segment: number } = target;
-    const partition = parts.metadata().partitions.get(target.partition);
+    const partition = deps.metadata().partitions.get(target.partition);
     if (partition === undefined) return null;
     const range = foldedRangeOf(partition, number);
     const segment = range

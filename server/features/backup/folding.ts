@@ -155,7 +155,7 @@ export class Folding {
     if (found.length === 0) return found;
     const isRehydrating = ({ topic }: PartitionInfo) => localRetentionOf(topic) === null;
     let waiting = 0;
-    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       if (!isRehydrating(partition)) return;
       waiting += partition.segments.filter((each) => isOffloaded(each) && !isFolded(each)).length;
     });
@@ -187,7 +187,7 @@ export class Folding {
 
   async #find(entryOf: (partition: PartitionInfo) => SegmentInfo | undefined): Promise<Due[]> {
     const { clock, metadata, segments } = this.#context, found: Due[] = [];
-    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       if (partition.segments.length === 1 || segments.led(partition.name) === undefined) return;
       const segment = entryOf(partition);
       if (segment !== undefined) found.push({ partition, segment });

@@ -63,7 +63,7 @@ export interface BucketHealth {
 }
 
 /** Dependencies of {@link BucketGuard}. */
-export interface BucketGuardParts {
+export interface BucketGuardDeps {
   random: Random;
   store: ObjectStore;
   clusterId: string;
@@ -91,7 +91,7 @@ class WrongBucketError extends ObjectStoreError {
 export class BucketGuard {
   /** The guarded store that all other components use. Requests fail until the bucket's identity is verified. */
   readonly store: ObjectStore;
-  readonly #parts: BucketGuardParts;
+  readonly #deps: BucketGuardDeps;
   readonly #counts = { calls: 0, failedCalls: 0, uploadedBytes: 0, downloadedBytes: 0 };
   /** The latest check for `cluster.json`, and the time at which its result expires. */
   #acceptance = { done: Promise.resolve(), endMs: -Infinity };
@@ -136,10 +136,10 @@ export class BucketGuard {
     }),
   ];
 
-  constructor(parts: BucketGuardParts) {
-    this.#parts = parts;
-    this.#prefix = backupPrefixOf(parts.metadata.state, parts.clusterId);
-    const { store } = parts;
+  constructor(deps: BucketGuardDeps) {
+    this.#deps = deps;
+    this.#prefix = backupPrefixOf(deps.metadata.state, deps.clusterId);
+    const { store } = deps;
     const counts = this.#counts;
     async function* counted(body: AsyncIterable<Uint8Array>) {
       for await (const chunk of body) {
@@ -182,7 +182,7 @@ export class BucketGuard {
   get health(): BucketHealth {
     this.#followPrefix();
     return {
-      url: this.#parts.store.url,
+      url: this.#deps.store.url,
       problem: this.#problem,
       warnings: this.#warnings,
       unseenNodes: this.#unconfirmedPeers().map(({ id }) => id)
@@ -213,7 +213,7 @@ export class BucketGuard {
 
   /** Resets the state if the backup has moved to another prefix. */
   #followPrefix(): void {
-    const prefix = backupPrefixOf(this.#parts.metadata.state, this.#parts.clusterId);
+    const prefix = backupPrefixOf(this.#deps.metadata.state, this.#deps.clusterId);
     if (prefix === this.#prefix) return;
     this.#prefix = prefix;
     this.#wasAccepted = false;
@@ -225,7 +225,7 @@ export class BucketGuard {
 
   /** Called when a node has joined, left or restarted. */
   nodesChanged(): void {
-    const { nodes } = this.#parts.metadata.state;
+    const { nodes } = this.#deps.metadata.state;
     for (const id of this.#others.keys()) if (!nodes.has(id)) this.#others.delete(id);
     const isNew = ({ id, nodeEpoch }: NodeInfo) => this.#others.get(id)?.nodeEpoch !== nodeEpoch;
     if (!this.#unconfirmedPeers({ includesDownNodes: true }).some(isNew)) return;
@@ -250,11 +250,11 @@ export class BucketGuard {
     this.#counts.failedCalls++;
     if (this.#isProbeDue) return;
     this.#isProbeDue = true;
-    this.#scheduleCheck(this.#probedMs + this.#parts.everyMs - this.#parts.clock.nowMs());
+    this.#scheduleCheck(this.#probedMs + this.#deps.everyMs - this.#deps.clock.nowMs());
   }
 
   #requireVerifiedBucket(): Promise<void> {
-    const { clock, everyMs } = this.#parts;
+    const { clock, everyMs } = this.#deps;
     this.#followPrefix();
     if (clock.nowMs() < this.#acceptance.endMs) return this.#acceptance.done;
     const acceptance = this.#acceptance = { done: this.#accept(), endMs: Infinity };
@@ -268,7 +268,7 @@ export class BucketGuard {
    * look like the loss of all objects, and the backup would continue in the wrong location.
    */
   async #accept(): Promise<void> {
-    const { clusterId, logger, store } = this.#parts;
+    const { clusterId, logger, store } = this.#deps;
     const name = clusterObjectName(this.#prefix);
     const found = await store.head(name);
     if (found === null) {
@@ -296,7 +296,7 @@ export class BucketGuard {
 
   /** Returns the prefixes that must exist: the cluster's own if it was used, and any that has offloaded segments. */
   async #neededPrefixes(): Promise<Set<string>> {
-    const { metadata } = this.#parts;
+    const { metadata } = this.#deps;
     await metadata.refresh().catch(() => {
       throw new ObjectStoreError("unavailable", "the first use of a bucket requires a quorum");
     });
@@ -312,17 +312,17 @@ export class BucketGuard {
   #scheduleCheck(delayMs: number): void {
     if (this.#state !== "idle") return;
     this.#timer?.cancel();
-    this.#timer = this.#parts.clock.after(Math.max(0, delayMs), () => void this.#check());
+    this.#timer = this.#deps.clock.after(Math.max(0, delayMs), () => void this.#check());
   }
 
   #nextBackoffMs(): number {
-    const { everyMs, random } = this.#parts;
+    const { everyMs, random } = this.#deps;
     const backoff = new Backoff({ minMs: FIRST_BACKOFF_CYCLES * everyMs, maxMs: everyMs });
     return backoff.delayMs(++this.#failures, random);
   }
 
   async #check(): Promise<void> {
-    const { clock, everyMs } = this.#parts;
+    const { clock, everyMs } = this.#deps;
     this.#state = "checking";
     if (this.#isProbeDue || clock.nowMs() >= this.#probedMs + PROBE_EVERY_MS) await this.#probe();
     if (this.#problem === null) await this.#findPeerMarkers().catch(() => this.#callFailed());
@@ -338,7 +338,7 @@ export class BucketGuard {
   }
 
   async #probe(): Promise<void> {
-    const { clock, logger, store } = this.#parts;
+    const { clock, logger, store } = this.#deps;
     const before = { problem: this.#problem, warnings: this.#warnings, ms: this.#probedMs };
     const prefix = this.#prefix;
     try {
@@ -367,7 +367,7 @@ export class BucketGuard {
 
   /** Tests each operation, and writes this node's marker object. Returns warnings that do not stop the backup. */
   async #probeOperations(): Promise<string[]> {
-    const { self, store } = this.#parts, prefix = this.#prefix;
+    const { self, store } = this.#deps, prefix = this.#prefix;
     const name = probeObjectName(prefix, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes).catch(async (error) => {
@@ -400,7 +400,7 @@ export class BucketGuard {
   }
 
   async #findPeerMarkers(): Promise<void> {
-    const { clock, logger, self, store } = this.#parts, prefix = this.#prefix;
+    const { clock, logger, self, store } = this.#deps, prefix = this.#prefix;
     let isAnyNew = false;
     for (const { id, nodeEpoch } of this.#unconfirmedPeers()) {
       const checkedMs = clock.nowMs();
@@ -422,7 +422,7 @@ export class BucketGuard {
 
   /** Returns the peers whose marker objects have not been found. */
   #unconfirmedPeers({ includesDownNodes = false } = {}): NodeInfo[] {
-    const { isLive, metadata, self } = this.#parts;
+    const { isLive, metadata, self } = this.#deps;
     return [...metadata.state.nodes.values()].filter(({ id, nodeEpoch }) => {
       const other = this.#others.get(id);
       const isFound = other?.state === "found" && other.nodeEpoch === nodeEpoch;

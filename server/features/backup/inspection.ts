@@ -162,7 +162,7 @@ export class Inspector {
   async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
     const { clock, prefix: own, metadata, store } = this.#context;
     const prefixes = new Set([own]), listed = new WeakSet<SegmentInfo>();
-    await clock.turns.forEach(
+    await clock.scheduler.forEach(
       metadata.state.partitions.values(),
       ({ segments }) => segments.forEach(({ stored }) => prefixes.add(stored ?? own)),
     );
@@ -199,7 +199,7 @@ export class Inspector {
     if (segments === null) return [manifestObjectOf(folded, prefix).name];
     const last = segments.withNumber(range.manifest.lastNumber)!;
     const listed = await listEntries({ store, prefix }, { partition, from: range.number, last });
-    await clock.turns.next("background");
+    await clock.scheduler.next("background");
     for (const segment of segments.all()) {
       const name = segmentObjectName(prefix, segmentIdOf(partition, segment));
       // Fall back to a HEAD request, because a listing may omit the newest objects.
@@ -319,7 +319,7 @@ export class Inspector {
     const isSuspect = (partition: PartitionInfo, segment: SegmentInfo) =>
       !listed.has(segment) ||
       (this.#corrupt.size > 0 && this.#corrupt.has(this.#objectOf(partition, segment)));
-    await clock.turns.forEach(metadata.state.partitions.values(), async (partition) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), async (partition) => {
       const suspects = partition.segments.filter((s) =>
         s.stored && !isFolded(s) && isSuspect(partition, s)
       );
@@ -341,7 +341,7 @@ export class Inspector {
 
   async #findGaps({ partitions, surveyed }: VerificationTarget, { gaps }: Findings): Promise<void> {
     const { clock, metadata } = this.#context;
-    await clock.turns.forEach(surveyed, async ({ info, segments }) => {
+    await clock.scheduler.forEach(surveyed, async ({ info, segments }) => {
       const { bytes, second } = partitions.get(info.name)!;
       for (const segment of segments) {
         const id = segmentIdOf(info, segment),

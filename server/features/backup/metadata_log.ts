@@ -57,7 +57,7 @@ export class MetadataLog {
     }
     const commands = this.#commands = { list: [], bytes: 0 }, { index } = machine;
     this.#snapshot = null;
-    const encoded = await clock.turns.run(machine.encodeInSteps());
+    const encoded = await clock.scheduler.run(machine.encodeInSteps());
     const object = encodeSnapshotObject(encoded);
     const budgetBytes = Math.max(object.length, REPEATED_BYTES_MIN);
     const checksum = checksumIn(object);

@@ -23,8 +23,8 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
     }
     return Promise.resolve();
   };
-  const turns = Object.assign(new SimClock().turns, { next });
-  const context = { clock: { turns }, machine, metadata: { state } };
+  const scheduler = Object.assign(new SimClock().scheduler, { next });
+  const context = { clock: { scheduler }, machine, metadata: { state } };
   const log = new MetadataLog(fake<BackupContext>(context)), before = encodeSnapshot(state);
   const snapshot = await log.begin(0);
   assert.equal(snapshot.index, 1);

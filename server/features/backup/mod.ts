@@ -13,7 +13,7 @@
  */
 
 export * from "./backup.ts";
-export type { BackupParts, BackupStatus } from "./backup_calls.ts";
+export type { BackupDeps, BackupStatus } from "./backup_calls.ts";
 export * from "./bucket_reads.ts";
 export * from "./data_object.ts";
 export * from "./failed_reads.ts";

@@ -6,7 +6,7 @@
  */
 
 import {
-  type FrameReaderParts,
+  type FrameReaderDeps,
   type LocatedFrames,
   readFrames,
   type ReadResult,
@@ -49,7 +49,7 @@ export type ObjectTarget = { name: string; isCreateOnly: boolean } | null;
 export type ObjectBuilder = (plan: ObjectPlan, target: ObjectTarget) => Promise<void>;
 
 type Writer = Pick<ObjectStore, "put">;
-type Reader = Omit<FrameReaderParts, "window"> & { readonly clock: Clock };
+type Reader = Omit<FrameReaderDeps, "window"> & { readonly clock: Clock };
 
 /** Returns a builder that runs on the calling thread. */
 export function objectBuilderOf({ store, ...reader }: Reader & { store: Writer }): ObjectBuilder {
@@ -99,7 +99,7 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
 /** Spreads the reads over time. Reading a whole extent in one burst would occupy a CPU for many milliseconds. */
 async function* spreadReads(
   { frames, spreadMs = 0 }: Extract<BuildStep, { frames: unknown }>,
-  parts: Reader & FrameReaderParts,
+  parts: Reader & FrameReaderDeps,
 ): AsyncGenerator<ReadResult> {
   const { clock } = parts;
   let dueMs = clock.nowMs(), leftBytes = frames.lengthBytes;

@@ -55,7 +55,7 @@ const WARNING_MS = 30_000;
 const AHEAD_MS_MAX = 86_400_000;
 
 /** Dependencies of {@link Planner}, in addition to its context. */
-export interface PlannerParts {
+export interface PlannerDeps {
   readonly uploader: Uploader;
   readonly sweepsAtOnce: boolean;
   /** Returns the index of the last Raft entry that this node has applied. */
@@ -77,7 +77,7 @@ interface Newest extends Pick<RestorePoint, "indexBefore" | "timeMs"> {
 /** Runs backup cycles from its construction until {@link stop}. Owns the sweeper, the verifier and the claims. */
 export class Planner {
   readonly #context: PrefixContext;
-  readonly #parts: PlannerParts;
+  readonly #deps: PlannerDeps;
   readonly #stop = new AbortController();
   readonly #uploads: Uploads;
   readonly #log: MetadataLog;
@@ -119,9 +119,9 @@ export class Planner {
   #bucketFailures = 0;
   readonly #clockWarnings = new LogLimiter({ intervalMs: WARNING_MS });
 
-  constructor(context: PrefixContext, parts: PlannerParts) {
+  constructor(context: PrefixContext, deps: PlannerDeps) {
     this.#context = context;
-    this.#parts = parts;
+    this.#deps = deps;
     const { everyMs, jobs, machine, metadata } = context, { signal } = this.#stop;
     const claims = this.#claims = new Claims(context);
     const uploads = this.#uploads = new Uploads(context, { claims, signal });
@@ -136,7 +136,7 @@ export class Planner {
       uploads,
       claims,
       signal,
-      sweepsAtOnce: parts.sweepsAtOnce,
+      sweepsAtOnce: deps.sweepsAtOnce,
       nowMs,
       coveredOf: (partition, segment) => this.#coveredOf(partition, segment),
       isCorrupt: (name) => this.#verifier.inspector.isCorrupt(name),
@@ -291,8 +291,8 @@ export class Planner {
       this.#verifier.inspector.unlisted.add(`${prefix}/${name}`);
     }
     const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - restorePoint.startMs);
-    let isAhead = restorePoint.indexAfter > this.#parts.applied();
-    await clock.turns.forEach(restorePoint.partitions, ({ bytes, name, second }) => {
+    let isAhead = restorePoint.indexAfter > this.#deps.applied();
+    await clock.scheduler.forEach(restorePoint.partitions, ({ bytes, name, second }) => {
       const info = metadata.state.partitions.get(name);
       for (const segment of info?.segments ?? []) {
         if (segment.number > second.segment || segment.generation > 0 || isFolded(segment)) {
@@ -318,7 +318,7 @@ export class Planner {
   }
 
   async #setNewest({ indexBefore, partitions: all, timeMs }: RestorePoint): Promise<void> {
-    await this.#context.clock.turns.next("background");
+    await this.#context.clock.scheduler.next("background");
     const partitions = new Map(all.map((partition) => [partition.name, partition]));
     this.#newest = { indexBefore, timeMs, partitions };
     this.#silent = all.filter(({ isUnresponsive }) => isUnresponsive).slice(0, SHOWN_MAX).map((
@@ -394,7 +394,7 @@ export class Planner {
     const snapshot = await this.#log.begin(startMs);
     const survey = this.#survey();
     try {
-      await this.#context.clock.turns.next("background");
+      await this.#context.clock.scheduler.next("background");
       await survey.queryFirstPass();
       await survey.querySecondPass();
       return {
@@ -414,7 +414,7 @@ export class Planner {
     { snapshot, partitions: surveyed, ...surveyResult }: SurveyResult,
   ): Promise<void> {
     const { clock, prefix, store, writer } = this.#context;
-    const { uploader } = this.#parts;
+    const { uploader } = this.#deps;
     // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of that second.
     const reportedMs = await this.#bucketMs();
     const latestMs = reportedMs % 1000 === 0 ? reportedMs + 999 : reportedMs;
@@ -442,7 +442,7 @@ export class Planner {
     const name = restorePointObjectName(prefix, { ...restorePoint, writer, isWhole });
     if (await this.#isLate(surveyResult)) throw cycleTimeout();
     this.#stop.signal.throwIfAborted();
-    await clock.turns.next("background");
+    await clock.scheduler.next("background");
     const object = encodeRestorePoint(restorePoint);
     const failure = await uploader.put(name, object, { checksFirst: false })
       .then(() => null, (error: Error) => error);
@@ -482,7 +482,7 @@ export class Planner {
     const covered = new Map<string, LogEnd>();
     const planned: { partition: Surveyed; uploads: Upload[] }[] = [];
     let count = 0, bytes = 0;
-    await clock.turns.forEach(surveyed, (partition) => {
+    await clock.scheduler.forEach(surveyed, (partition) => {
       const uploads = this.#plan(partition, covered);
       if (uploads === null) {
         const evidence = `the backup has more records of ${partition.info.name} than this cluster`;
@@ -512,7 +512,7 @@ export class Planner {
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
     const failingSinceMs: FailingSince = new Map(), partitions: RestorePointPartition[] = [];
     let problem: string | undefined;
-    await clock.turns.forEach(planned, ({ partition, uploads }) => {
+    await clock.scheduler.forEach(planned, ({ partition, uploads }) => {
       const result = this.#recordResults(partition, uploads, failingSinceMs);
       if (typeof result === "string") problem ??= result;
       else partitions.push(result);

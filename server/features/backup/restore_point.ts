@@ -152,12 +152,12 @@ export async function readStateBefore(
   const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
   const state = source.clock === undefined
     ? decodeSnapshot(reader.rest())
-    : await source.clock.turns.run(decodeSnapshotInSteps(reader.rest()));
+    : await source.clock.scheduler.run(decodeSnapshotInSteps(reader.rest()));
   validateMetadataState(state);
   for (const { bytes, index } of restorePoint.commands) {
     if (index <= restorePoint.indexBefore) state.apply(decodeCommand(bytes), []);
   }
-  await source.clock?.turns.next("background");
+  await source.clock?.scheduler.next("background");
   validateMetadataState(state);
   return state;
 }

@@ -208,7 +208,7 @@ export class Survey {
     const byLeader = Map.groupBy(requested, ({ open }) => open.leader);
     await Promise.all([...byLeader].map(async ([node, led]) => {
       for (let at = 0; at < led.length && isLive(node); at += QUERY_BATCH_SIZE) {
-        if (at > 0) await clock.turns.next("background");
+        if (at > 0) await clock.scheduler.next("background");
         const some = led.slice(at, at + QUERY_BATCH_SIZE);
         const names = some.map(({ open, partition }) =>
           [partition.info.name, open.number] as const

@@ -68,7 +68,7 @@ const UNREADABLE_ADVICE =
   "older restore points may then be incomplete";
 
 /** Dependencies of {@link Sweeper}, provided by the planner. */
-export interface SweepParts {
+export interface SweepDeps {
   readonly uploads: Uploads;
   readonly claims: Claims;
   readonly signal: AbortSignal;
@@ -89,7 +89,7 @@ export class Sweeper {
   /** The error of the last sweep, or `null` if it succeeded. */
   error: string | null = null;
   readonly #context: PrefixContext;
-  readonly #parts: SweepParts;
+  readonly #deps: SweepDeps;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
   /** Pending deletes. Add to them only inside {@link #runConcurrently}, which flushes the last batch. */
@@ -101,10 +101,10 @@ export class Sweeper {
   /** Cached lengths of generation 0 segment objects, by name. −1 if the object is unreadable. */
   readonly #lengths: Map<string, Promise<number>> = new Map();
 
-  constructor(context: PrefixContext, parts: SweepParts) {
-    this.#scan = new ScanStore(context, parts.signal);
+  constructor(context: PrefixContext, deps: SweepDeps) {
+    this.#scan = new ScanStore(context, deps.signal);
     this.#context = { ...context, store: this.#scan.store };
-    this.#parts = parts;
+    this.#deps = deps;
     this.#deletions = new Deletions(context.store, () => this.#throwIfCancelled());
     this.#job = context.jobs.register({
       name: "bucket-sweep",
@@ -114,7 +114,7 @@ export class Sweeper {
       graceMs: RETRY_SHARE * context.sweepEveryMs / 2,
       stalledAfterMs: Math.max(context.sweepEveryMs, context.cycleMsMax),
     });
-    parts.signal.addEventListener("abort", () => this.#job.stop());
+    deps.signal.addEventListener("abort", () => this.#job.stop());
   }
 
   /** Starts a sweep if one is due. Call it after a successful backup cycle. */
@@ -131,7 +131,7 @@ export class Sweeper {
     const { clock, sweepEveryMs } = this.#context;
     if (this.#job.isRunning || clock.nowMs() < this.#freeingDueMs) return;
     await this.#run(async () => {
-      const nowMs = await this.#parts.nowMs();
+      const nowMs = await this.#deps.nowMs();
       if (await this.#mayDelete()) await this.#deleteTails(await this.#deleteExpired(nowMs));
     });
     this.#freeingDueMs = clock.nowMs() + RETRY_SHARE * sweepEveryMs;
@@ -147,17 +147,17 @@ export class Sweeper {
   /** Sweeps if the bucket's marker shows that a sweep is due. Returns the delay until the next, or `null` to retry. */
   async #sweepIfDue(): Promise<number | null> {
     const { prefix, store, sweepEveryMs } = this.#context;
-    const nowMs = await this.#parts.nowMs();
+    const nowMs = await this.#deps.nowMs();
     const marks = await Array.fromAsync(listObjects(store, `${prefix}/sweeps/`));
     const sinceMs = nowMs - timeInName(marks.at(-1)?.name ?? "");
-    const isForced = this.#parts.sweepsAtOnce && !this.#hasSwept;
+    const isForced = this.#deps.sweepsAtOnce && !this.#hasSwept;
     if (!isForced && sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
     // Check this first, to avoid listing years of restore points in a bucket that denies deletes.
     const mayDelete = await this.#mayDelete();
     const oldest = mayDelete ? await this.#deleteExpired(nowMs) : null;
     const isRewritten = await this.#rewrite(nowMs);
     this.#hasSwept ||= isRewritten;
-    this.#parts.renew();
+    this.#deps.renew();
     if (mayDelete) await this.#deleteTails(oldest);
     // Do this last, because it needs free space in the bucket.
     const isReduced = oldest === null || await this.#reduceTails(oldest);
@@ -172,7 +172,7 @@ export class Sweeper {
   async #mayDelete(): Promise<boolean> {
     const { prefix, store } = this.#context;
     // ⛔ Rule 12. An object that has expired for this cluster may be the only copy of another cluster's segment.
-    await this.#parts.claims.requirePrefixOwnership();
+    await this.#deps.claims.requirePrefixOwnership();
     return await store.delete(sweepObjectName(prefix, 0)).then(() => true, (error) => {
       if (isObjectStoreError(error, "denied")) return false;
       throw error;
@@ -181,7 +181,7 @@ export class Sweeper {
 
   /** Deletes all expired objects except tail objects. Returns the result of {@link #expireRestorePoints}. */
   async #deleteExpired(nowMs: number): Promise<FoldedLogs | null> {
-    const { oldestName } = this.#parts.claims;
+    const { oldestName } = this.#deps.claims;
     const oldest = await this.#expireRestorePoints(nowMs);
     if (oldest !== null) await this.#deleteSegments(oldest);
     if (oldest !== null) await this.#deleteManifests(oldest.state);
@@ -196,10 +196,10 @@ export class Sweeper {
   async #rewrite(timeMs: number): Promise<boolean> {
     const { clock, metadata, sweepEveryMs } = this.#context;
     const larger = await this.#listLarger(), uploads: Upload[] = [];
-    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       const open = openSegmentOf(partition);
       if (!isBackedUp(partition.topic)) return;
-      const end = this.#parts.coveredOf(partition.name, open);
+      const end = this.#deps.coveredOf(partition.name, open);
       if (this.#sealsSoon(partition, { bytes: end.bytes, timeMs })) return;
       const range = { partition: partition.name, segment: open.number, from: 0, to: end.position };
       for (const [from, to] of larger.gapsIn(range)) {
@@ -209,7 +209,7 @@ export class Sweeper {
     });
     const spreadMs = REWRITE_SHARE * sweepEveryMs;
     if (uploads.length === 0) return true;
-    await this.#parts.uploads.run(uploads, { kind: "days", timeMs, spreadMs });
+    await this.#deps.uploads.run(uploads, { kind: "days", timeMs, spreadMs });
     return uploads.every(({ isDone, range }) => isDone || metadata.state.isGone(range));
   }
 
@@ -234,7 +234,7 @@ export class Sweeper {
     const add = (chunk: ChunkId) => this.#isOpen(chunk) && larger.add(chunk);
     for (const kind of ["days", "pieces"]) {
       await this.#forEach(`tail/${kind}/`, async ({ isArchived, name }) => {
-        const parsed = isArchived || this.#parts.isCorrupt(name) ? null : parseTailName(name);
+        const parsed = isArchived || this.#deps.isCorrupt(name) ? null : parseTailName(name);
         if (parsed?.kind === "pieces") add(parsed.chunk);
         else if (parsed !== null) (await this.#chunksOf(name))?.map(chunkIdOf).forEach(add);
       });
@@ -395,8 +395,8 @@ export class Sweeper {
   }
 
   async #throwIfCancelled(): Promise<void> {
-    this.#parts.signal.throwIfAborted();
+    this.#deps.signal.throwIfAborted();
     // A backup cycle may detect a conflict during the sweep.
-    await this.#parts.claims.requireNoConflict();
+    await this.#deps.claims.requireNoConflict();
   }
 }

@@ -22,7 +22,7 @@ import { reducedTailName } from "./names.ts";
 const READ_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Dependencies of {@link reduceTail}. */
-export interface TailErasureParts extends ObjectSource {
+export interface TailErasureDeps extends ObjectSource {
   readonly store: Pick<ObjectStore, "delete" | "get" | "list" | "put">;
 }
 
@@ -34,17 +34,17 @@ export interface TailErasureParts extends ObjectSource {
  * @throws {ObjectStoreError | MalformedError} The original is kept.
  */
 export async function reduceTail(
-  parts: TailErasureParts,
+  deps: TailErasureDeps,
   { kept, name }: { name: string; kept: readonly Chunk[] },
 ): Promise<boolean> {
-  const { store } = parts, copy = reducedTailName(name, kept.length);
-  await store.put(copy, bodyOf(parts, { kept, name }));
+  const { store } = deps, copy = reducedTailName(name, kept.length);
+  await store.put(copy, bodyOf(deps, { kept, name }));
   // ⛔ Verify the copy by reading it back, because it is about to become the only one.
-  const copied = await readTailIndex(parts, copy);
+  const copied = await readTailIndex(deps, copy);
   const isSame = copied.length === kept.length &&
     copied.every(({ checksum }, index) => checksum === kept[index]!.checksum);
   if (!isSame) throw new MalformedError(`The object ${copy} differs from what was written.`);
-  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);
+  for (const run of runsOf(copied)) await readBlocks(deps, copy, run);
   // ⛔ A restore finds only listed objects.
   const listed = await Array.fromAsync(listObjects(store, copy));
   if (!listed.some((object) => object.name === copy)) return false;

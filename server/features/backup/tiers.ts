@@ -122,7 +122,7 @@ export class Tiers {
       stepMs: this.#context.config.monitorCheckMs,
       doublingsMax: BACKOFF_FAILURES_MAX,
     };
-    const { turns } = this.#context.clock;
+    const { scheduler } = this.#context.clock;
     const found = new Map((await find()).map((due) => [subjectOf(due), due]));
     job.retain((subject) => found.has(subject));
     // If the bucket is unavailable, stop the pass and do not penalize individual segments.
@@ -131,7 +131,7 @@ export class Tiers {
     let isDown = false;
     await forEachConcurrently(found, async ([subject, due]) => {
       // Attempts can fail without any I/O, for example all folds while a node joins.
-      if (turns.isTimeUp) await turns.next("background");
+      if (scheduler.isTimeUp) await scheduler.next("background");
       if (this.#isStopped || isDown) return;
       if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) return;
       await job.run(() => work(due, job), subject);
@@ -146,7 +146,7 @@ export class Tiers {
       localRetentionOf(topic) !== null
     );
     const found: Due[] = [];
-    await clock.turns.forEach(topics.flatMap(({ partitions }) => partitions), (partition) => {
+    await clock.scheduler.forEach(topics.flatMap(({ partitions }) => partitions), (partition) => {
       const led = segments.led(partition.name);
       if (led === undefined) return;
       const view = { ...openPartOf(led), wallMs: clock.earliestWallMs() };
@@ -238,7 +238,7 @@ export class Tiers {
     if (!isFresh) return [];
     const own = this.#prefix;
     const found: Due[] = [];
-    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       for (const segment of partition.segments) {
         if ((segment.stored ?? own) !== own) found.push({ partition, segment });
       }

@@ -254,7 +254,7 @@ export class Uploader {
     const { clock } = this.#context, nowMs = clock.nowMs();
     this.#signal.throwIfAborted();
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);
-    else await clock.turns.next("background");
+    else await clock.scheduler.next("background");
   }
 }
 

@@ -159,7 +159,7 @@ export class Uploads {
       const byNode = new Map<number, Upload[]>();
       // ⛔ Skip nodes with a different bucket. Their objects would count as uploaded, but no restore would find them.
       const unseen = this.#context.unseenNodes();
-      await this.#context.clock.turns.forEach(left, (upload) => {
+      await this.#context.clock.scheduler.forEach(left, (upload) => {
         const node = this.#replicaFor(upload.segment, [...upload.tried.keys(), ...unseen]);
         if (node === undefined) return;
         upload.tried.set(node, false);
@@ -188,7 +188,7 @@ export class Uploads {
   async #storeDue(): Promise<void> {
     const { clock, everyMs, prefix, metadata } = this.#context;
     const uploads: Upload[] = [];
-    await clock.turns.forEach(metadata.state.partitions.values(), (partition) => {
+    await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       for (const segment of isBackedUp(partition.topic) ? partition.segments : []) {
         const isDue = segment.stored === null && segment.count !== null &&
           segment.replicas.length > 0 && uploads.length < PASS_SEGMENTS_MAX;

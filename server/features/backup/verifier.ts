@@ -31,7 +31,7 @@ const COMMAND_SEGMENTS_MAX = 500;
 const MISSING_MAX = 10;
 
 /** Dependencies of {@link Verifier}, provided by the planner. */
-export interface VerifierParts {
+export interface VerifierDeps {
   readonly uploads: Uploads;
   readonly signal: AbortSignal;
   /** Returns the bucket's time. */
@@ -46,7 +46,7 @@ export class Verifier {
   verifiedMs: number | null = null;
   readonly inspector: Inspector;
   readonly #context: PrefixContext;
-  readonly #parts: VerifierParts;
+  readonly #deps: VerifierDeps;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
   #point: VerificationTarget | null = null;
@@ -55,18 +55,18 @@ export class Verifier {
   #repairs = 0;
   #dueMs = -Infinity;
 
-  constructor(context: PrefixContext, parts: VerifierParts) {
+  constructor(context: PrefixContext, deps: VerifierDeps) {
     this.#context = context;
-    this.#parts = parts;
-    this.#scan = new ScanStore(context, parts.signal, () => this.#job.progressed());
-    this.inspector = new Inspector({ ...context, store: this.#scan.store }, parts.signal);
+    this.#deps = deps;
+    this.#scan = new ScanStore(context, deps.signal, () => this.#job.progressed());
+    this.inspector = new Inspector({ ...context, store: this.#scan.store }, deps.signal);
     this.#job = context.jobs.register({
       name: "backup-verification",
       impact: "the backup is not verified, and may not be restorable",
       advice: "Check that the nodes have permission to read and list the bucket",
       graceMs: INTERVAL_CYCLES_MIN * context.everyMs,
     });
-    parts.signal.addEventListener("abort", () => this.#job.stop());
+    deps.signal.addEventListener("abort", () => this.#job.stop());
   }
 
   /** Called when the planner has written a restore point. */
@@ -158,7 +158,7 @@ export class Verifier {
 
   /** Uploads the gaps, and marks the affected segments as not uploaded so that the next cycle uploads them. */
   async #repair({ gaps, stored }: Findings): Promise<void> {
-    const { everyMs, metadata } = this.#context, { nowMs, uploads } = this.#parts;
+    const { everyMs, metadata } = this.#context, { nowMs, uploads } = this.#deps;
     for (let at = 0; at < stored.length; at += COMMAND_SEGMENTS_MAX) {
       const segments = stored.slice(at, at + COMMAND_SEGMENTS_MAX).map((id) => ({
         ...id,
@@ -174,7 +174,7 @@ export class Verifier {
 
   #requestRestorePoint(): void {
     this.#indexMin = this.#context.machine.index;
-    this.#parts.renew();
+    this.#deps.renew();
   }
 }
 

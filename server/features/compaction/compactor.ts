@@ -44,7 +44,7 @@ const UPLOAD_CYCLES_MAX = 5;
 const NAMED_MAX = 20;
 
 /** Dependencies of {@link Compactor}. */
-export interface CompactorParts extends CompactionContext {
+export interface CompactorDeps extends CompactionContext {
   /** The name of the compactor's background job. */
   jobName: string;
   startCleaner: () => CleanerThread;
@@ -62,7 +62,7 @@ export interface CompactionReport {
 
 /** Runs compactions. The offsets topic has its own instance, because runs for other topics can take hours. */
 export class Compactor {
-  readonly #parts: CompactorParts;
+  readonly #deps: CompactorDeps;
   readonly #stop = new AbortController();
   readonly #totals = { runs: 0, failed: 0, readBytes: 0, removedBytes: 0 };
   /** The background job. It tracks failures per partition. */
@@ -99,10 +99,10 @@ export class Compactor {
     }),
   ];
 
-  constructor(parts: CompactorParts) {
-    this.#parts = parts;
-    this.#job = parts.jobs.register({
-      name: parts.jobName,
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
+    this.#job = deps.jobs.register({
+      name: deps.jobName,
       impact:
         "partitions are not compacted, so they grow and retain overwritten and deleted values",
       advice: "It is retried automatically. See docs/operating/compaction.md",
@@ -111,18 +111,18 @@ export class Compactor {
   }
 
   start(): void {
-    this.#checkIn(this.#parts.config.monitorCheckMs);
+    this.#checkIn(this.#deps.config.monitorCheckMs);
   }
 
   /** Handles a change to a partition's metadata, which may have sealed a segment. */
   partitionChanged(name: string): void {
-    const partition = this.#parts.routes.partitionNow(name);
+    const partition = this.#deps.routes.partitionNow(name);
     if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(AFTER_CHANGE_MS);
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
   #checkIn(delayMs: number): void {
-    const { clock, config } = this.#parts;
+    const { clock, config } = this.#deps;
     const atMs = clock.nowMs() + delayMs;
     if (atMs >= this.#checkAtMs || this.#stop.signal.aborted) return;
     this.#checkAtMs = atMs;
@@ -144,7 +144,7 @@ export class Compactor {
 
   /** The compaction section of the node's status report. */
   get report(): CompactionReport {
-    const { partitions } = this.#parts.metadata.state;
+    const { partitions } = this.#deps.metadata.state;
     const waiting: CompactionReport["waiting"] = [], keyless: CompactionReport["keyless"] = [];
     for (const [partition, plan] of this.#plans) {
       const reason = waiting.length < NAMED_MAX ? this.#reasonToWait(partition, plan) : null;
@@ -157,7 +157,7 @@ export class Compactor {
 
   #reasonToWait(partition: string, plan: Plan): string | null {
     const { isDue, isHeldBack, isWaitingForBackup } = plan;
-    if (isDue && this.#parts.bytesPerSecond === 0) return SWITCHED_OFF;
+    if (isDue && this.#deps.bytesPerSecond === 0) return SWITCHED_OFF;
     const failure = isDue ? this.#job.failureOf(partition) : undefined;
     if (failure !== undefined) return failure.error.message;
     if (isHeldBack) return "a transaction is open in a sealed segment";
@@ -165,9 +165,9 @@ export class Compactor {
   }
 
   async #check(): Promise<void> {
-    const { clock, partitions } = this.#parts;
+    const { clock, partitions } = this.#deps;
     const plans = new Map<string, Plan>();
-    await clock.turns.forEach(partitions(), (name) => {
+    await clock.scheduler.forEach(partitions(), (name) => {
       this.#maybeWithdraw(name);
       const plan = this.#planOf(name);
       if (plan !== null) plans.set(name, plan);
@@ -179,12 +179,12 @@ export class Compactor {
 
   /** Returns `null` if this node is not the leader, or the topic is not compacted and has no obsolete queue state. */
   #planOf(name: string): Plan | null {
-    const { clock, queues, routes } = this.#parts;
+    const { clock, queues, routes } = this.#deps;
     const partition = routes.partitionNow(name), led = routes.segments.led(name);
     if (partition === undefined || led === undefined) return null;
     const isKeyed = isCompacted(partition.topic);
     if (!isKeyed && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;
-    const backup = isBackedUp(partition.topic) ? this.#parts.backup : null;
+    const backup = isBackedUp(partition.topic) ? this.#deps.backup : null;
     const view = {
       wallMs: clock.earliestWallMs(),
       lastStableOffset: led.lastStableOffset,
@@ -199,7 +199,7 @@ export class Compactor {
 
   /** Ends an abandoned run in metadata, so that the nodes delete its partial segment. */
   #maybeWithdraw(name: string): void {
-    const { metadata, nodeEpoch, routes } = this.#parts;
+    const { metadata, nodeEpoch, routes } = this.#deps;
     const partition = routes.partitionNow(name);
     if (!partition?.compaction.rewrite || name === this.#running) return;
     const { topicEpoch, compaction: { generation, rewrite } } = partition;
@@ -215,14 +215,14 @@ export class Compactor {
    * If every new leader restarted the run, a busy topic would never be compacted.
    */
   #isRunOnOtherNode({ compaction: { rewrite } }: PartitionInfo): boolean {
-    const { liveness, metadata, nodeId } = this.#parts;
+    const { liveness, metadata, nodeId } = this.#deps;
     if (rewrite === null || rewrite.node === nodeId) return false;
     return liveness.isLive(rewrite.node) &&
       metadata.state.nodes.get(rewrite.node)?.nodeEpoch === rewrite.nodeEpoch;
   }
 
   async #compactDue(): Promise<void> {
-    const { bytesPerSecond, config, routes } = this.#parts;
+    const { bytesPerSecond, config, routes } = this.#deps;
     if (bytesPerSecond === 0) return;
     const backoff = { stepMs: config.monitorCheckMs, doublingsMax: BACKOFF_FAILURES_MAX };
     this.#isWorking = true;
@@ -239,14 +239,14 @@ export class Compactor {
   }
 
   async #compact(partition: PartitionInfo, plan: Plan): Promise<void> {
-    const { clock, logger, startCleaner } = this.#parts;
+    const { clock, logger, startCleaner } = this.#deps;
     const { name } = partition;
     const startMs = clock.nowMs();
     let removedBytes = 0;
     this.#running = name;
     const compact = async () => {
-      otherReplicasFor(this.#parts, partition); // Fail before reading if too few nodes are available.
-      await new CompactionRun(this.#parts, {
+      otherReplicasFor(this.#deps, partition); // Fail before reading if too few nodes are available.
+      await new CompactionRun(this.#deps, {
         partition,
         plan,
         cleaner: this.#cleaner ??= startCleaner(),
@@ -275,7 +275,7 @@ export class Compactor {
     partition: PartitionInfo,
     { end, offset }: { offset: number; end: number },
   ): Promise<StoredRecords> {
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     this.#stop.signal.throwIfAborted();
     const from = Math.max(
       offset,
@@ -284,7 +284,7 @@ export class Compactor {
     if (from >= end) return gapOf(offset, end);
     this.#releaseRead();
     const startMs = await this.#untilNextRead();
-    for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await this.#parts.clock.turns.rest();
+    for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await this.#deps.clock.scheduler.rest();
     const { bytes, count, firstOffset, release } = await fetchPartition(routes, partition.name, {
       offset: from,
       count: end - from,
@@ -304,7 +304,7 @@ export class Compactor {
   /** Waits for the rate limit, which may change meanwhile. Returns the time at which the read was due. */
   async #untilNextRead(): Promise<number> {
     for (const { bytes, startMs } = this.#lastRead;;) {
-      const { bytesPerSecond, clock } = this.#parts;
+      const { bytesPerSecond, clock } = this.#deps;
       if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
       this.#job.progressed();
       const nowMs = clock.nowMs();

@@ -8,7 +8,7 @@ import { NODE_SETTINGS } from "../../common/mod.ts";
 import type { Feature, NodeContext } from "../contract/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import { Cleaner, type CleanerThread } from "./cleaner.ts";
-import { type CompactionReport, Compactor, type CompactorParts } from "./compactor.ts";
+import { type CompactionReport, Compactor, type CompactorDeps } from "./compactor.ts";
 import { mustHaveCapacity } from "./new_log.ts";
 
 /** The compaction feature. */
@@ -22,13 +22,13 @@ export interface CompactionFeature extends Feature {
 export function compactionFeature(
   context: NodeContext,
   { backup, queues, startCleaner = () => new Cleaner() }:
-    & Pick<CompactorParts, "backup" | "queues">
+    & Pick<CompactorDeps, "backup" | "queues">
     & { startCleaner: (() => CleanerThread) | undefined },
 ): CompactionFeature {
   const { metadata, settings } = context;
-  const parts = { ...context, queues, startCleaner };
+  const deps = { ...context, queues, startCleaner };
   const topics = new Compactor({
-    ...parts,
+    ...deps,
     jobName: "compaction",
     partitions: () =>
       metadata.state.partitions.keys().filter((name) => name !== INTERNAL_OFFSETS_TOPIC),
@@ -40,7 +40,7 @@ export function compactionFeature(
   // Neither a setting nor a bucket outage may block compaction of the offsets topic. The topic would grow, and each new
   // coordinator would take longer to load it.
   const offsets = new Compactor({
-    ...parts,
+    ...deps,
     jobName: "offset-compaction",
     partitions: () => [INTERNAL_OFFSETS_TOPIC],
     backup: null,

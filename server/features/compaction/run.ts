@@ -27,7 +27,7 @@ import { NewLog } from "./new_log.ts";
 import { endOf, mayJoin, type Plan } from "./plan.ts";
 
 /** The inputs of one {@link CompactionRun}. */
-export interface RunParts {
+export interface RunDeps {
   partition: PartitionInfo;
   plan: Plan;
   cleaner: CleanerThread;
@@ -43,7 +43,7 @@ export interface RunParts {
 /** Executes one compaction plan. `Compactor` creates an instance for each run. */
 export class CompactionRun {
   readonly #context: CompactionContext;
-  readonly #parts: RunParts;
+  readonly #deps: RunDeps;
   readonly #partition: PartitionInfo;
   readonly #plan: Plan;
   /** The sealed segments at planning time. Metadata rejects the swap of a segment that has changed since. */
@@ -58,10 +58,10 @@ export class CompactionRun {
   #carriedOver = 0;
   #keyless = 0;
 
-  constructor(context: CompactionContext, parts: RunParts) {
-    const { partition, plan } = parts;
+  constructor(context: CompactionContext, deps: RunDeps) {
+    const { partition, plan } = deps;
     this.#context = context;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#partition = partition;
     this.#plan = plan;
     this.#segments = partition.segments.slice(0, -1);
@@ -115,7 +115,7 @@ export class CompactionRun {
   async #resetCleaner(): Promise<void> {
     const { config, memory, random } = this.#context;
     const keyBytesMax = config.bounds?.keyBytes ?? memory.bytesOf("compaction");
-    await this.#parts.cleaner.begin({ keyBytesMax, seed: random.nextU32() });
+    await this.#deps.cleaner.begin({ keyBytesMax, seed: random.nextU32() });
   }
 
   /** Look it up on each use, because copying the delay lists may roll the segment over. */
@@ -151,7 +151,7 @@ export class CompactionRun {
 
   /** The first pass. It stops early if the key map is full, and the next run continues from there. */
   async #indexKeys(): Promise<{ endOffset: number; firstTombstone: number }> {
-    const { cleaner, read } = this.#parts;
+    const { cleaner, read } = this.#deps;
     await this.#resetCleaner();
     const start = Math.max(this.#cleanedBefore, this.#segments[0]!.baseOffset);
     let indexed = { endOffset: start, firstTombstone: Infinity, isFull: false };
@@ -215,7 +215,7 @@ export class CompactionRun {
 
   /** Runs the second pass over one segment, in chunks. */
   async *#cleaned(segment: SegmentInfo, end: LogEnd): AsyncGenerator<Cleaned> {
-    const { cleaner, read } = this.#parts;
+    const { cleaner, read } = this.#deps;
     const { lastOffset, purgeBefore } = this.#plan;
     const joinsBatches = isInternal(this.#partition.name);
     for (let offset = segment.baseOffset; offset < endOf(segment);) {
@@ -265,7 +265,7 @@ export class CompactionRun {
       (sum, { bytes, stateBytes = 0 }) => sum + bytes! + stateBytes,
       0,
     );
-    this.#parts.onSwapped(oldBytes - log.bytes);
+    this.#deps.onSwapped(oldBytes - log.bytes);
   }
 
   /** Uploads a compacted segment. Returns `null` if the partition's compaction does not wait for the backup. */

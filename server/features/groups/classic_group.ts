@@ -27,8 +27,8 @@ import {
 import {
   type Group,
   GROUP_BYTES_MAX,
+  type GroupDeps,
   GroupMembers,
-  type GroupParts,
   infoOf,
   MEMBER_BYTES,
   type MemberIdentity,
@@ -103,7 +103,7 @@ export interface Synced extends Readonly<Pick<RebalanceResult, "protocol" | "pro
 }
 
 /** Dependencies of a {@link ClassicGroup}. */
-export interface ClassicGroupParts extends GroupParts<SavedClassic> {
+export interface ClassicGroupDeps extends GroupDeps<SavedClassic> {
   /** Time that the first rebalance of an empty group waits for more members, in milliseconds. */
   readonly initialDelayMs: () => number;
 }
@@ -128,7 +128,7 @@ const EMPTY = new Uint8Array(0);
 export class ClassicGroup implements Group {
   readonly kind = "classic";
   readonly id: string;
-  readonly #parts: ClassicGroupParts;
+  readonly #deps: ClassicGroupDeps;
   readonly #members: GroupMembers<Member>;
   /** Member ids that were issued but not used to join yet, with their expiry times. */
   readonly #issuedMemberIds: Map<string, number> = new Map();
@@ -142,16 +142,16 @@ export class ClassicGroup implements Group {
   #savingGeneration = -1;
 
   /** @param generation The last generation of the consumer protocol group that this group replaces. */
-  constructor(parts: ClassicGroupParts, generation: number = 0) {
-    this.id = parts.groupId;
-    this.#parts = parts;
-    this.#members = new GroupMembers(parts.groupId);
+  constructor(deps: ClassicGroupDeps, generation: number = 0) {
+    this.id = deps.groupId;
+    this.#deps = deps;
+    this.#members = new GroupMembers(deps.groupId);
     this.#current = { generation, protocolType: "", protocol: "", leader: "" };
   }
 
   /** Restores the group from its persisted state. Members continue without a rebalance. */
-  static restore(parts: ClassicGroupParts, record: SavedClassic, nowMs: number): ClassicGroup {
-    const group = new ClassicGroup(parts);
+  static restore(deps: ClassicGroupDeps, record: SavedClassic, nowMs: number): ClassicGroup {
+    const group = new ClassicGroup(deps);
     const { generation, leader, members, protocol: name, protocolType } = record;
     Object.assign(group.#current, { generation, protocolType, protocol: name, leader });
     group.#state = members.length === 0 ? "empty" : "stable";
@@ -325,7 +325,7 @@ export class ClassicGroup implements Group {
   /** Delays the first rebalance, so that members that start at about the same time join in a single rebalance. */
   #startInitialDelay(nowMs: number): void {
     const initial = this.#initial!;
-    const delayMs = Math.min(this.#parts.initialDelayMs(), initial.leftMs);
+    const delayMs = Math.min(this.#deps.initialDelayMs(), initial.leftMs);
     this.#initial = { leftMs: initial.leftMs - delayMs, hasNew: false };
     this.#phaseEndsMs = nowMs + delayMs;
   }
@@ -361,7 +361,7 @@ export class ClassicGroup implements Group {
     if (this.#state !== "stable" || this.#chosenProtocol() !== this.#current.protocol) {
       return this.#joinNow(member, reply, nowMs);
     }
-    this.#parts.save(this.record, (_, error) => {
+    this.#deps.save(this.record, (_, error) => {
       if (error !== null) return reply(unsaved(error));
       const joined = this.#joinedOf(member);
       // If an older client learned that it is the leader, it would compute an assignment, which a stable group ignores.
@@ -398,7 +398,7 @@ export class ClassicGroup implements Group {
       for (const member of this.#members.values()) member.isSyncPending = false;
       this.#respondToSyncs(rebalancing, nowMs);
       const limitMs = this.#rebalanceTimeoutMs;
-      const isFirst = this.#state === "empty" && this.#parts.initialDelayMs() > 0;
+      const isFirst = this.#state === "empty" && this.#deps.initialDelayMs() > 0;
       this.#state = "joining";
       this.#phaseEndsMs = nowMs + limitMs;
       if (isFirst) {
@@ -447,7 +447,7 @@ export class ClassicGroup implements Group {
     this.#state = "empty";
     this.#phaseEndsMs = Infinity;
     this.#current.protocol = this.#current.leader = "";
-    this.#parts.save(this.record, () => {});
+    this.#deps.save(this.record, () => {});
   }
 
   /** ⛔ Members receive the assignment only after it is durable, because the next coordinator needs it. */
@@ -460,7 +460,7 @@ export class ClassicGroup implements Group {
           `${this.id} exceed the limit of ${GROUP_BYTES_MAX} bytes`;
         throw new GroupError("tooLarge", text);
       }
-      this.#parts.onResize(lengthBytes + this.#lengthBytes + this.#members.size * MEMBER_BYTES);
+      this.#deps.onResize(lengthBytes + this.#lengthBytes + this.#members.size * MEMBER_BYTES);
     } catch (error) {
       this.#members.get(this.#current.leader)!.syncing = null;
       throw error;
@@ -469,7 +469,7 @@ export class ClassicGroup implements Group {
       member.assignment = byId.get(member.id)?.slice() ?? EMPTY;
     }
     const generation = this.#savingGeneration = this.#current.generation;
-    this.#parts.save(this.record, (nowMs, error) => {
+    this.#deps.save(this.record, (nowMs, error) => {
       if (this.#state !== "syncing" || this.#current.generation !== generation) return;
       this.#savingGeneration = -1;
       if (error === null) {
@@ -528,7 +528,7 @@ export class ClassicGroup implements Group {
       throw new GroupError("full", `group ${this.id} would exceed its limit of ${limit}`);
     }
     const count = this.#members.size + this.#issuedMemberIds.size + 1;
-    this.#parts.onResize(others + lengthOf(protocols) + count * MEMBER_BYTES);
+    this.#deps.onResize(others + lengthOf(protocols) + count * MEMBER_BYTES);
   }
 
   get #lengthBytes(): number {
@@ -603,7 +603,7 @@ export class ClassicGroup implements Group {
   }
 
   #newId({ clientId, instanceId }: JoinRequest): string {
-    return `${instanceId ?? clientId}-${this.#parts.newId()}`;
+    return `${instanceId ?? clientId}-${this.#deps.newId()}`;
   }
 }
 

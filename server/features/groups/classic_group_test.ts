@@ -19,10 +19,10 @@ class Scene {
   #ids = 0;
 
   constructor({ initialDelayMs = 0 } = {}) {
-    this.group = new ClassicGroup(this.#parts(initialDelayMs));
+    this.group = new ClassicGroup(this.#deps(initialDelayMs));
   }
 
-  #parts(initialDelayMs: number): ConstructorParameters<typeof ClassicGroup>[0] {
+  #deps(initialDelayMs: number): ConstructorParameters<typeof ClassicGroup>[0] {
     return {
       groupId: "g",
       initialDelayMs: () => initialDelayMs,
@@ -44,7 +44,7 @@ class Scene {
   /** Fails over to a new coordinator, which loads the last durable state. */
   moveTo(saved: SavedClassic): void {
     this.group.close(new GroupError("unavailable", "moved"));
-    this.group = ClassicGroup.restore(this.#parts(0), saved, this.nowMs);
+    this.group = ClassicGroup.restore(this.#deps(0), saved, this.nowMs);
   }
 
   /** Advances the clock, and runs the group's timers. */

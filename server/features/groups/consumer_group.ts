@@ -35,8 +35,8 @@ import {
 import {
   type Group,
   GROUP_BYTES_MAX,
+  type GroupDeps,
   GroupMembers,
-  type GroupParts,
   infoOf,
   MEMBER_BYTES,
   type MemberIdentity,
@@ -125,7 +125,7 @@ export interface SavedConsumer extends Readonly<MemberInfo> {
 }
 
 /** Dependencies of a {@link ConsumerGroup}. */
-export interface ConsumerGroupParts extends GroupParts<SavedConsumers> {
+export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
   readonly topics: GroupTopics;
   /** Returns the group's explicit settings, if any. */
   readonly settings?: () => SettingValues | undefined;
@@ -164,7 +164,7 @@ export class ConsumerGroup implements Group {
   readonly kind = "consumer";
   readonly protocolType = CONSUMER;
   readonly id: string;
-  readonly #parts: ConsumerGroupParts;
+  readonly #deps: ConsumerGroupDeps;
   readonly #members: GroupMembers<Member>;
   readonly #owners: Map<PartitionId, Member> = new Map();
   #epoch: number;
@@ -183,17 +183,17 @@ export class ConsumerGroup implements Group {
   #waiting: ((error: Error | null) => void)[] = [];
 
   /** @param generation The last generation of the classic group that this group replaces. */
-  constructor(parts: ConsumerGroupParts, generation: number = 0) {
-    this.id = parts.groupId;
-    this.#parts = parts;
-    this.#members = new GroupMembers(parts.groupId);
+  constructor(deps: ConsumerGroupDeps, generation: number = 0) {
+    this.id = deps.groupId;
+    this.#deps = deps;
+    this.#members = new GroupMembers(deps.groupId);
     this.#epoch = generation + 1;
     this.#wasUsed = generation > 0;
   }
 
   /** Restores the group from its persisted state. Members continue without rejoining. */
-  static restore(parts: ConsumerGroupParts, record: SavedConsumers, nowMs: number): ConsumerGroup {
-    const group = new ConsumerGroup(parts, record.epoch - 1);
+  static restore(deps: ConsumerGroupDeps, record: SavedConsumers, nowMs: number): ConsumerGroup {
+    const group = new ConsumerGroup(deps, record.epoch - 1);
     for (const { partitions, topics, pattern, ...saved } of record.members) {
       group.#addMember({
         ...newMember(saved),
@@ -374,7 +374,7 @@ export class ConsumerGroup implements Group {
 
   #join(request: ConsumerHeartbeat): Member {
     const { instanceId } = request;
-    const id = request.memberId || this.#parts.newId();
+    const id = request.memberId || this.#deps.newId();
     const info = { ...request, id, rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? 0 };
     const replaced = this.#members.withInstanceId(instanceId);
     if (replaced !== undefined && replaced.id !== id) return this.#replace(replaced, info);
@@ -451,14 +451,14 @@ export class ConsumerGroup implements Group {
     const { isVisible = ALL } = request;
     const hasAclChange = pattern !== "" && isVisible !== member.isVisible;
     member.isVisible = isVisible;
-    const isOld = this.#topicsVersion !== this.#parts.topics.version;
+    const isOld = this.#topicsVersion !== this.#deps.topics.version;
     if (isChanged || hasAclChange || member.epoch === JOIN_EPOCH || isOld) {
       this.#isOutdated = true;
     }
   }
 
   #lookUpTopics(): void {
-    const { topics: source } = this.#parts;
+    const { topics: source } = this.#deps;
     this.#topicsVersion = source.version;
     this.#patterns = new Set();
     // Members with the same subscription and ACLs share the result.
@@ -485,14 +485,14 @@ export class ConsumerGroup implements Group {
    */
   #ownedBy({ partitions }: Member): TopicFilter {
     const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));
-    return (name) => ids.has(this.#parts.topics.find(name)?.id ?? "");
+    return (name) => ids.has(this.#deps.topics.find(name)?.id ?? "");
   }
 
   /** Recomputes the target assignment, and increments the group epoch if it has changed. */
   #maybeUpdateTarget(nowMs: number): void {
     if (nowMs < this.#nextAssignmentMs) return;
     // ⛔ Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the matching topics.
-    if ([...this.#patterns].some((pattern) => this.#parts.topics.matching(pattern) === null)) {
+    if ([...this.#patterns].some((pattern) => this.#deps.topics.matching(pattern) === null)) {
       return;
     }
     const more = Math.max(0, this.#members.size - ASSIGNMENT_DELAY.fromMembers);
@@ -538,14 +538,14 @@ export class ConsumerGroup implements Group {
 
   /** The session timeout. A member that sends no heartbeat within it is removed. */
   get #sessionMs(): number {
-    return valueOf(GROUP_SETTINGS.consumerSessionMs, this.#parts.settings?.() ?? {});
+    return valueOf(GROUP_SETTINGS.consumerSessionMs, this.#deps.settings?.() ?? {});
   }
 
   #responseTo(member: Member, owned: ReadonlySet<PartitionId> | null): HeartbeatResult {
     const { id: memberId, epoch, isWaiting } = member;
     const heartbeatMs = Math.min(
       isWaiting || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
-      valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#parts.settings?.() ?? {}),
+      valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#deps.settings?.() ?? {}),
       Math.floor(this.#sessionMs / 2),
     );
     const partitions = new Set(
@@ -611,7 +611,7 @@ export class ConsumerGroup implements Group {
         : `the subscriptions of group ${this.id} exceed ${GROUP_BYTES_MAX / 4} characters`;
       throw new GroupError("full", text);
     }
-    this.#parts.onResize(lengthChars + members * MEMBER_BYTES);
+    this.#deps.onResize(lengthChars + members * MEMBER_BYTES);
   }
 
   #fencedEpochError({ epoch, id }: Member, requestEpoch: number): GroupError {
@@ -641,7 +641,7 @@ export class ConsumerGroup implements Group {
     this.#isSaving = true;
     this.#isUnsaved = false;
     const callbacks = this.#waiting.splice(0);
-    this.#parts.save(this.record, (_, error) => {
+    this.#deps.save(this.record, (_, error) => {
       this.#isSaving = false;
       if (error !== null) this.#isUnsaved = true;
       const rejection = error === null ? null : unsaved(error);

@@ -41,10 +41,10 @@ class Scene {
 
   constructor(partitions = 4) {
     this.setTopic("logs", partitions, 1);
-    this.group = new ConsumerGroup(this.#parts);
+    this.group = new ConsumerGroup(this.#deps);
   }
 
-  get #parts(): ConstructorParameters<typeof ConsumerGroup>[0] {
+  get #deps(): ConstructorParameters<typeof ConsumerGroup>[0] {
     const version = () => this.version;
     return {
       groupId: "g",
@@ -87,8 +87,8 @@ class Scene {
     this.saving.length = 0;
     this.group.close(new GroupError("unavailable", "moved"));
     this.group = this.durable === null
-      ? new ConsumerGroup(this.#parts)
-      : ConsumerGroup.restore(this.#parts, JSON.parse(this.durable), this.nowMs);
+      ? new ConsumerGroup(this.#deps)
+      : ConsumerGroup.restore(this.#deps, JSON.parse(this.durable), this.nowMs);
   }
 
   /** Sends a heartbeat. Returns the response, an error's problem, or `null` while it is pending. */

@@ -87,7 +87,7 @@ const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as
 export const NON_MEMBER: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
 
 /** Dependencies of a {@link GroupCoordinator}. */
-export interface GroupCoordinatorParts
+export interface GroupCoordinatorDeps
   extends
     Pick<NodeContext, "isolation" | "isUsable" | "logger" | "random" | "routes" | "storageQuotas"> {
   readonly committedOffsets: CommittedOffsets;
@@ -130,7 +130,7 @@ interface LoadedGroup {
  * `null` accepts any.
  */
 export class GroupCoordinator {
-  readonly #parts: GroupCoordinatorParts;
+  readonly #parts: GroupCoordinatorDeps;
   readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
   readonly #shares: GroupShares;
@@ -141,7 +141,7 @@ export class GroupCoordinator {
   /** Time of the last full scan by {@link expire}. */
   #expiredMs = -Infinity;
 
-  constructor(parts: GroupCoordinatorParts) {
+  constructor(parts: GroupCoordinatorDeps) {
     this.#parts = parts;
     const { clock, metadata: source, routes } = parts;
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });

@@ -43,7 +43,7 @@ export type Reply<T> = (result: T | Error) => void;
 export type SaveCallback = (nowMs: number, error: unknown) => void;
 
 /** Dependencies of any group. `Saved` is the type of its persisted state. */
-export interface GroupParts<Saved> {
+export interface GroupDeps<Saved> {
   readonly groupId: string;
   readonly newId: () => string;
   /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if that exceeds the quota. */

@@ -17,7 +17,7 @@ import type { OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
 import { routeOffsetAt } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
-import type { GroupCoordinator, GroupCoordinatorParts } from "./coordinator.ts";
+import type { GroupCoordinator, GroupCoordinatorDeps } from "./coordinator.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "./coordinator_calls.ts";
 import type { DescribedGroup } from "./described_group.ts";
 import { GroupError, groupNotFound } from "./group_error.ts";
@@ -26,9 +26,9 @@ import type { FeatureBroker } from "../contract/mod.ts";
 
 /** Declares an RPC for the named coordinator method. The method's first parameter must be the segment. */
 function groupRpc<Name extends keyof GroupCoordinator>(options: { isIdempotent: boolean }) {
-  type Parts = GroupCoordinator[Name] extends
+  type Deps = GroupCoordinator[Name] extends
     (segment: never, ...args: infer Args) => Promise<infer Response> ? [Args, Response] : never;
-  return coordinatorRpc<Parts[0], Parts[1]>(options);
+  return coordinatorRpc<Deps[0], Deps[1]>(options);
 }
 
 const GROUP_RPC = defineService("groups", {
@@ -54,21 +54,21 @@ export function serveGroups(coordinator: () => GroupCoordinator): LocalEndpoints
 const LOOKUP_LIMIT = { concurrency: 16 };
 
 /** Dependencies of {@link GroupCalls}. */
-export interface GroupCallsParts
+export interface GroupCallsDeps
   extends
-    Pick<GroupCoordinatorParts, "clock" | "committedOffsets" | "ensureOffsetsTopic" | "routes"> {
+    Pick<GroupCoordinatorDeps, "clock" | "committedOffsets" | "ensureOffsetsTopic" | "routes"> {
   readonly coordinator: () => GroupCoordinator;
   readonly broker: () => Pick<FeatureBroker, "offsets">;
 }
 
 /** The client side of the group RPCs. The broker calls it for administrative operations on groups. */
 export class GroupCalls {
-  readonly #parts: GroupCallsParts;
+  readonly #deps: GroupCallsDeps;
   readonly #rpc: ReturnType<typeof serveGroups>;
 
-  constructor(parts: GroupCallsParts) {
-    this.#rpc = serveGroups(parts.coordinator);
-    this.#parts = parts;
+  constructor(deps: GroupCallsDeps) {
+    this.#rpc = serveGroups(deps.coordinator);
+    this.#deps = deps;
   }
 
   /** @throws {GroupError} `unknownGroup` if the offsets topic doesn't exist yet. */
@@ -76,7 +76,7 @@ export class GroupCalls {
     endpoint: CoordinatorEndpoint<Args, Response>,
     ...args: NoInfer<Args>
   ): Promise<Response> {
-    return callCoordinator(this.#parts.routes, endpoint, args).catch((error) => {
+    return callCoordinator(this.#deps.routes, endpoint, args).catch((error) => {
       throw error instanceof UnknownTopicError ? groupNotFound(`${args[0]}`) : error;
     });
   }
@@ -87,7 +87,7 @@ export class GroupCalls {
     commits: readonly OffsetCommit[],
     owner: string,
   ): Promise<void> {
-    await this.#parts.ensureOffsetsTopic();
+    await this.#deps.ensureOffsetsTopic();
     await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
   }
 
@@ -136,7 +136,7 @@ export class GroupCalls {
     target: ResetTarget,
     { owner = "" }: Owned = {},
   ): Promise<OffsetChange[]> {
-    const { clock, committedOffsets, routes } = this.#parts;
+    const { clock, committedOffsets, routes } = this.#deps;
     const { isDryRun, partition: index = null, to, topic } = target;
     const info = await routes.mustFindPartition(partitionName(topic, index ?? 0));
     const requested = index === null ? info.topic.partitions : [info];
@@ -169,7 +169,7 @@ export class GroupCalls {
   }
 
   async #findOffset({ name, topic }: PartitionInfo, to: ResetTarget["to"]): Promise<number> {
-    const { broker, routes } = this.#parts;
+    const { broker, routes } = this.#deps;
     const { first, next } = await broker().offsets(name, routes.topicIds.of(topic));
     if (to === "first") return first;
     if (to === "end") return next;

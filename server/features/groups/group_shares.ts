@@ -55,7 +55,7 @@ export async function findUnused(
   predicate: (name: string, usedMs: number | null) => boolean,
 ): Promise<OffsetsToDelete> {
   const found = new Map<string, StoredOffset[]>();
-  await clock.turns.forEach(table.entries(), (stored) => {
+  await clock.scheduler.forEach(table.entries(), (stored) => {
     const { groupId, commitMetadata } = stored;
     const savedMs = table.offsetOf(GROUP_STATE, groupId)?.commitMetadata?.committedMs ?? 0;
     const usedMs = commitMetadata && Math.max(commitMetadata.committedMs, savedMs);
@@ -73,7 +73,7 @@ export class GroupShareError extends GroupError {
 }
 
 /** Dependencies of {@link GroupShares}. */
-export interface GroupSharesParts {
+export interface GroupSharesDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly committedOffsets: Pick<CommittedOffsets, "table">;
@@ -91,13 +91,13 @@ export interface GroupSharesParts {
 
 /** Charges group memory to its owners and evicts inactive groups. The group coordinator owns and calls it. */
 export class GroupShares {
-  readonly #parts: GroupSharesParts;
+  readonly #deps: GroupSharesDeps;
   /** Evictions in progress, by owner. An eviction that freed nothing stays in the map for {@link FULL_MS}. */
   readonly #evictions: Map<string, Promise<boolean>> = new Map();
   readonly #evictionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
 
-  constructor(parts: GroupSharesParts) {
-    this.#parts = parts;
+  constructor(deps: GroupSharesDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -105,7 +105,7 @@ export class GroupShares {
    * removed user or to `anonymous` passes to the next user that accesses it.
    */
   ownerOf(name: string, caller: string): string {
-    const { committedOffsets, liveOwnerOf } = this.#parts;
+    const { committedOffsets, liveOwnerOf } = this.#deps;
     const owner = liveOwnerOf(name) ?? committedOffsets.table.names.get(name)?.owner ?? "";
     const isFree = owner === "" || owner === ANONYMOUS || this.#isRemoved(owner);
     return isFree && caller !== "" ? caller : owner;
@@ -113,20 +113,20 @@ export class GroupShares {
 
   /** Whether the owner is a user that no longer exists. Principals that start with `@` are not users. */
   #isRemoved(owner: string): boolean {
-    const { users } = this.#parts.metadata.state;
+    const { users } = this.#deps.metadata.state;
     return owner !== "" && owner !== ANONYMOUS && !owner.startsWith("@") &&
       !users.byName.has(owner);
   }
 
   #capacityFor(owner: string): number {
-    const { committedOffsets, metadata } = this.#parts;
+    const { committedOffsets, metadata } = this.#deps;
     const quota = metadata.state.users.byName.get(owner)?.quota.groupBytes ?? null;
     return committedOffsets.table.shares.capacityFor(owner, quota);
   }
 
   /** Adds `bytes` to the owner's usage. A negative value releases memory. */
   add(owner: string, bytes: number): void {
-    this.#parts.committedOffsets.table.shares.add(owner, bytes);
+    this.#deps.committedOffsets.table.shares.add(owner, bytes);
   }
 
   /** Transfers a loaded group to another owner's share. */
@@ -138,7 +138,7 @@ export class GroupShares {
 
   /** @throws {GroupShareError} if the owner's share has no capacity for `bytes` more. */
   requireCapacity(owner: string, bytes: number): void {
-    const { shares } = this.#parts.committedOffsets.table;
+    const { shares } = this.#deps.committedOffsets.table;
     // A call without a principal, such as an internal one, has no quota.
     if (bytes <= 0 || owner === "" || this.#capacityFor(owner) >= bytes) return;
     const mib = (count: number) => `${Math.ceil(count / 1024 / 1024)} MiB`;
@@ -171,7 +171,7 @@ export class GroupShares {
       this.add(owner, -held.bytes);
     });
     // Skip `onCounted` if the request is rejected immediately, because the request may be retried after an eviction.
-    this.#parts.clock.soon(() => isSettled || held.onCounted());
+    this.#deps.clock.soon(() => isSettled || held.onCounted());
     return response;
   }
 
@@ -184,7 +184,7 @@ export class GroupShares {
     let bytes = commits.reduce((sum, commit) => sum + bytesOf(commit.groupId, commit), 0);
     // Most commits overwrite an existing offset. Compute the exact growth only if the upper bound doesn't fit.
     if (this.#capacityFor(owner) < bytes) {
-      bytes = Math.max(0, this.#parts.committedOffsets.table.growthBy(commits));
+      bytes = Math.max(0, this.#deps.committedOffsets.table.growthBy(commits));
       this.requireCapacity(owner, bytes);
     }
     this.add(owner, bytes);
@@ -204,7 +204,7 @@ export class GroupShares {
         if (!(error instanceof GroupShareError) || attempt === ATTEMPTS) throw error;
         if (!await this.#evictOnce(owner(), error.bytes)) throw error;
         // Hundreds of requests may have waited for the same eviction, so yield to the event loop between their retries.
-        await this.#parts.clock.turns.admit("request", RETRY_MS);
+        await this.#deps.clock.scheduler.admit("request", RETRY_MS);
       }
     }
   }
@@ -214,13 +214,13 @@ export class GroupShares {
     return this.#evictions.getOrInsertComputed(owner, () => {
       const search = this.#freeCapacity(owner, bytes);
       const end = () => void this.#evictions.delete(owner);
-      search.then((isFound) => isFound ? end() : this.#parts.clock.after(FULL_MS, end), end);
+      search.then((isFound) => isFound ? end() : this.#deps.clock.after(FULL_MS, end), end);
       return search;
     });
   }
 
   async #freeCapacity(owner: string, bytes: number): Promise<boolean> {
-    const { clock, committedOffsets: { table }, deleteUnused, logger } = this.#parts;
+    const { clock, committedOffsets: { table }, deleteUnused, logger } = this.#deps;
     const missing = bytes - this.#capacityFor(owner);
     if (missing <= 0) return true;
     // ⛔ Y4: the total exceeds the budget if this node has less memory than an earlier coordinator had. That must not
@@ -242,9 +242,9 @@ export class GroupShares {
 
   /** Selects least recently used groups of the owner and of removed users, up to `bytes`. Returns their `usedAt`. */
   async #oldest(owner: string, bytes: number): Promise<Map<string, number>> {
-    const { clock, committedOffsets: { table }, hasMembers } = this.#parts;
+    const { clock, committedOffsets: { table }, hasMembers } = this.#deps;
     const unused: { name: string; bytes: number; usedAt: number }[] = [];
-    await clock.turns.forEach(table.names, ([name, { bytes, owner: other, usedAt }]) => {
+    await clock.scheduler.forEach(table.names, ([name, { bytes, owner: other, usedAt }]) => {
       const predicate = other === owner || this.#isRemoved(other);
       if (predicate && !hasMembers(name)) unused.push({ name, bytes, usedAt });
     });

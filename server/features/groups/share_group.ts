@@ -12,8 +12,8 @@ import type { DescribedShare, MemberInfo } from "./described_group.ts";
 import {
   type Group,
   GROUP_BYTES_MAX,
+  type GroupDeps,
   GroupMembers,
-  type GroupParts,
   infoOf,
   MEMBER_BYTES,
   type MemberIdentity,
@@ -60,16 +60,16 @@ export class ShareGroup implements Group {
   readonly protocolType = "share";
   readonly hasPendingRequests = false;
   generation = 0;
-  readonly #parts: Pick<GroupParts<never>, "groupId" | "onResize"> & { topics: GroupTopics };
+  readonly #deps: Pick<GroupDeps<never>, "groupId" | "onResize"> & { topics: GroupTopics };
   readonly #members: GroupMembers<Member>;
   /** For each topic, the index of each member among its subscribers. `null` if it must be recomputed. */
   #indexes: Map<string, Map<Member, number>> | null = null;
   #bytes = 0;
 
-  constructor(parts: Pick<GroupParts<never>, "groupId" | "onResize"> & { topics: GroupTopics }) {
-    this.id = parts.groupId;
-    this.#parts = parts;
-    this.#members = new GroupMembers(parts.groupId);
+  constructor(deps: Pick<GroupDeps<never>, "groupId" | "onResize"> & { topics: GroupTopics }) {
+    this.id = deps.groupId;
+    this.#deps = deps;
+    this.#members = new GroupMembers(deps.groupId);
   }
 
   get state(): "empty" | "stable" {
@@ -167,7 +167,7 @@ export class ShareGroup implements Group {
     if (moreBytes > 0 && this.#bytes + moreBytes > GROUP_BYTES_MAX + MEMBERS_MAX * MEMBER_BYTES) {
       throw new GroupError("full", `the members of group ${this.id} subscribe to too many topics`);
     }
-    this.#parts.onResize(this.#bytes + moreBytes);
+    this.#deps.onResize(this.#bytes + moreBytes);
     this.#bytes += moreBytes;
     this.#indexes = null;
   }
@@ -187,7 +187,7 @@ export class ShareGroup implements Group {
   /** Assigns every `stride`-th partition, starting at `first`. If members outnumber partitions, they share them. */
   #slicesOf(member: Member): { topic: SubscribedTopic; first: number; stride: number }[] {
     return [...new Set(member.topics)].flatMap((name) => {
-      const topic = this.#parts.topics.find(name), indexes = this.#memberIndexes.get(name)!;
+      const topic = this.#deps.topics.find(name), indexes = this.#memberIndexes.get(name)!;
       if (topic === undefined) return [];
       const stride = Math.min(indexes.size, topic.partitions);
       return [{ topic, first: indexes.get(member)! % stride, stride }];

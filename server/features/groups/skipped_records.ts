@@ -15,11 +15,11 @@ const COUNTS_MAX = 1000;
 
 /** Holds the counts since the node started. The group coordinator owns and updates it. */
 export class SkippedRecords {
-  readonly #parts: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes };
+  readonly #deps: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes };
   readonly #counts = new BoundedMap<string, number>(COUNTS_MAX);
 
-  constructor(parts: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes }) {
-    this.#parts = parts;
+  constructor(deps: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes }) {
+    this.#deps = deps;
   }
 
   countOf(group: string, topic: string): number {
@@ -28,7 +28,7 @@ export class SkippedRecords {
 
   /** Call this before the commits are written. Returns a function that updates the counts once they are durable. */
   prepare(commits: readonly OffsetCommit[]): () => void {
-    const { committedOffsets, routes } = this.#parts;
+    const { committedOffsets, routes } = this.#deps;
     const gaps = commits.flatMap(({ groupId: group, offset, partition }) => {
       const info = routes.partitionNow(partition.name);
       if (info === undefined || offset === null) return [];

@@ -191,7 +191,7 @@ export class TopicCatalog implements GroupTopics {
   }
 
   async #match(patterns: readonly Pattern[]): Promise<void> {
-    const { turns } = this.#clock;
+    const { scheduler } = this.#clock;
     for (const pattern of patterns) {
       this.#numberTopics();
       const { topicsVersion: version } = this.#source;
@@ -202,7 +202,7 @@ export class TopicCatalog implements GroupTopics {
       for (const [name, number] of this.#numbers) {
         if (number > last) break; // the topic was added while this loop yielded
         if (number > first && pattern.regex.testExact(name)) matching.push(name);
-        if (turns.isTimeUp) await turns.next("request");
+        if (scheduler.isTimeUp) await scheduler.next("request");
       }
       if (version < pattern.version) continue; // a concurrent call stored newer matches
       Object.assign(pattern, { matching, version, lastNumber: last });

@@ -56,7 +56,7 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 /** Dependencies for writing and reading dead letters. `broker` skips authorization. */
-export type DeadLetterParts =
+export type DeadLetterDeps =
   & Pick<
     NodeContext,
     "broker" | "crc32c" | "grantedAclsOf" | "metadata" | "routes" | "storageQuotas"
@@ -111,7 +111,7 @@ interface EncodedDeadLetter extends Omit<DeadMessage, "message"> {
  * committed. The result is empty if the quota owner has exceeded its quota in the meantime.
  */
 export async function sendDeadLetters(
-  parts: DeadLetterParts,
+  parts: DeadLetterDeps,
   source: DeadLetterSource & { settings: QueueSettings },
   runs: readonly Run[],
 ): Promise<{ topic: string; deadLetters: SentDeadLetter[] }> {
@@ -163,11 +163,11 @@ export async function sendDeadLetters(
 }
 
 /** Returns how long the user's quota delays further dead letters and redriven copies, in milliseconds. */
-export function copyDelayMs({ storageQuotas }: DeadLetterParts, quotaOwner: string): number {
+export function copyDelayMs({ storageQuotas }: DeadLetterDeps, quotaOwner: string): number {
   return storageQuotas.delayMs(quotaOwner, "copies");
 }
 
-function charge({ storageQuotas }: DeadLetterParts, quotaOwner: string, batch: Uint8Array): void {
+function charge({ storageQuotas }: DeadLetterDeps, quotaOwner: string, batch: Uint8Array): void {
   storageQuotas.charge(quotaOwner, "copies", batch.length);
 }
 
@@ -215,7 +215,7 @@ export async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
 
 /** Checks that the topic accepts dead letters. Creates it if necessary, charged to the queue's owner. */
 async function ensureDeadLetterTopic(
-  { broker }: DeadLetterParts,
+  { broker }: DeadLetterDeps,
   topic: string,
   { queue, source }: { queue: QueueInfo; source: TopicInfo },
 ): Promise<{ settings: SettingValues }> {
@@ -236,7 +236,7 @@ async function ensureDeadLetterTopic(
 }
 
 function deadLetterOf(
-  parts: DeadLetterParts,
+  parts: DeadLetterDeps,
   { index, isOmitted, offset, queue, run }: DeadLetterSource & {
     run: Run;
     offset: number;
@@ -265,7 +265,7 @@ function deadLetterOf(
  * or with false if the topic permanently rejects it.
  */
 export async function appendRedrivenCopy(
-  parts: DeadLetterParts,
+  parts: DeadLetterDeps,
   { index, quotaOwner, queue }: DeadLetterSource,
   { copy, deadLetterOffset, offset }: FoundDeadLetter,
 ): Promise<boolean> {
@@ -291,7 +291,7 @@ function isPermanentRejection(error: unknown): boolean {
 
 /** Encodes a one-message batch. The producer id is derived from `id`, so a retry by the next leader is deduplicated. */
 function idempotentBatchOf(
-  { clock, crc32c }: DeadLetterParts,
+  { clock, crc32c }: DeadLetterDeps,
   id: string,
   message: NonNullable<FoundDeadLetter["copy"]>,
 ): Uint8Array {

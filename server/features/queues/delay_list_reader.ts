@@ -219,7 +219,7 @@ export class DelayListReader {
     if (partition.hasUnsavedLists) await partition.commit();
     const sources = choose(), writer = lists.newWriter();
     const read = (list: StoredList, part: number) =>
-      partition.parts.clock.turns.next("background").then(() => this.#read(list, part));
+      partition.parts.clock.scheduler.next("background").then(() => this.#read(list, part));
     await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });
     const { lost } = this.#state.stored;
     lists.replace(sources, writer);

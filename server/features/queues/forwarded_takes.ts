@@ -66,7 +66,7 @@ interface ServedTake extends Pick<LocalTakeRequest, "id" | "quotaOwner"> {
 }
 
 /** Dependencies of {@link ForwardedTakes}. */
-export interface ForwardedTakesParts {
+export interface ForwardedTakesDeps {
   readonly clock: Clock;
   readonly routes: Pick<Routes, "nodeId" | "peers">;
   readonly led: LeaderQueues;
@@ -76,7 +76,7 @@ export interface ForwardedTakesParts {
 
 /** Tracks the take requests that this node has forwarded or served. `Queues` and other nodes call it. */
 export class ForwardedTakes {
-  readonly #parts: ForwardedTakesParts;
+  readonly #deps: ForwardedTakesDeps;
   /** Makes the ids unique across nodes and restarts. */
   readonly #idPrefix: string;
   #count = 0;
@@ -85,9 +85,9 @@ export class ForwardedTakes {
   /** Served requests by requesting node and id, oldest first. */
   readonly #served: Map<number, Map<string, ServedTake>> = new Map();
 
-  constructor(parts: ForwardedTakesParts) {
-    this.#parts = parts;
-    this.#idPrefix = `${parts.routes.nodeId}.${Math.round(parts.clock.wallMs())}.`;
+  constructor(deps: ForwardedTakesDeps) {
+    this.#deps = deps;
+    this.#idPrefix = `${deps.routes.nodeId}.${Math.round(deps.clock.wallMs())}.`;
   }
 
   readonly endpoints: Endpoints = serve(TAKE_RPC, {
@@ -106,7 +106,7 @@ export class ForwardedTakes {
     node: number,
     { waitMs, wanted }: { wanted: LocalTakeRequest; waitMs: number | null },
   ): Promise<LocallyAcquired | null> {
-    const { clock, routes } = this.#parts, takeId = `${this.#idPrefix}${this.#count++}`;
+    const { clock, routes } = this.#deps, takeId = `${this.#idPrefix}${this.#count++}`;
     let response: LocallyAcquired | null = null;
     try {
       const call = TAKE_RPC.take.call(routes.peers, node, { ...wanted, takeId });
@@ -125,7 +125,7 @@ export class ForwardedTakes {
 
   /** Sends the queued cancellations to a node, with retries. Never rejects. */
   async #sendCancellations(node: number, waiting: string[]): Promise<void> {
-    const { clock, led, routes } = this.#parts;
+    const { clock, led, routes } = this.#deps;
     this.#cancelled.set(node, waiting);
     for (let retries = 0; waiting.length > 0 && retries < RETRIES_MAX && !led.isStopped;) {
       const sent = [...waiting];
@@ -143,7 +143,7 @@ export class ForwardedTakes {
 
   /** ⛔ Registers the request synchronously, because its cancellation may be the next RPC. */
   #serve(request: LocalTakeRequest, from: number): Promise<LocallyAcquired> {
-    const { id, quotaOwner, takeId = "" } = request, taking = this.#parts.led.take(request);
+    const { id, quotaOwner, takeId = "" } = request, taking = this.#deps.led.take(request);
     const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);
     const partitions = taking.then(({ acquired }) => {
       if (acquired.length === 0) served.delete(takeId);
@@ -154,7 +154,7 @@ export class ForwardedTakes {
   }
 
   async #releaseUndelivered(takeId: string, from: number): Promise<void> {
-    const { led, topicOf } = this.#parts, served = this.#served.get(from)?.get(takeId);
+    const { led, topicOf } = this.#deps, served = this.#served.get(from)?.get(takeId);
     if (served === undefined) return;
     const { id, partitions, quotaOwner } = served, indexes = await partitions, topic = topicOf(id);
     if (topic === undefined) return;

@@ -27,7 +27,7 @@ import { isNotLeading } from "../../partitions/mod.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import { ScanLimiter } from "./gap_scanner.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
-import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
+import { PartitionQueues, type QueueDeps } from "./partition_queues.ts";
 import type {
   AcquiredMessages,
   LocallyAcquired,
@@ -78,7 +78,7 @@ class ReadyPartitions {
 export class LeaderQueues {
   /** Number of messages that queues on this node have lost. See `StoredQueue.lost`. */
   lost = 0;
-  readonly #parts: QueueParts;
+  readonly #deps: QueueDeps;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
   /** Empty partitions whose queues were requested but not opened. The first message opens them. */
   readonly #empty: Set<string> = new Set();
@@ -90,27 +90,27 @@ export class LeaderQueues {
   #isStopped = false;
 
   constructor(
-    parts:
-      & Omit<QueueParts, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
+    deps:
+      & Omit<QueueDeps, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
       & { jobs: BackgroundJobs },
   ) {
     // The severity is only "note", because a user's misconfiguration must not block a node restart.
     const register = (name: string, impact: string) =>
-      parts.jobs.register({
+      deps.jobs.register({
         name,
         impact,
         advice: "See docs/operating/runbooks/queue-blocked.md",
         severity: "note",
         graceMs: GRACE_MS,
       });
-    this.#parts = {
-      ...parts,
+    this.#deps = {
+      ...deps,
       deadLetterJob: register("dead-letter", "dead letters are not being written"),
       delayJob: register("delayed-message", "a queue's delayed messages may be delivered late"),
       stateJob: register("queue-state", "acknowledgements are not being persisted"),
       scanJob: register("queue-count", "a queue's waiting and lost message counts may be too high"),
-      scans: new ScanLimiter(parts.clock),
-      reads: new QueueReads(parts),
+      scans: new ScanLimiter(deps.clock),
+      reads: new QueueReads(deps),
       settingsOf: (queue) => this.settingsOf(queue),
       onLost: (count) => this.lost += count,
       onWork: (id, partition) => this.#ready.get(id)?.add(partition),
@@ -119,11 +119,11 @@ export class LeaderQueues {
 
   /** Returns the queue's effective settings. */
   settingsOf(queue: QueueInfo): QueueSettings {
-    const overrides = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
+    const overrides = this.#deps.metadata.state.queues.settings.get(queue.name)?.settings ??
       NO_SETTINGS;
     const cached = this.#settings.get(queue);
     if (cached?.overrides === overrides) return cached;
-    const settings = new QueueSettings(queue, { overrides, random: this.#parts.random });
+    const settings = new QueueSettings(queue, { overrides, random: this.#deps.random });
     this.#settings.set(queue, settings);
     return settings;
   }
@@ -131,7 +131,7 @@ export class LeaderQueues {
   /** Handles a metadata change. `null` means that anything may have changed. */
   metadataChanged(change: Change | null): void {
     if (this.#partitions.size + this.#ready.size + this.#empty.size === 0) return;
-    const { partitions, queues } = this.#parts.metadata.state;
+    const { partitions, queues } = this.#deps.metadata.state;
     if (change?.kind === "partition") return this.#follow(change.partition);
     if (change !== null && change.kind !== "queues") return;
     for (const [id, ready] of this.#ready) {
@@ -145,7 +145,7 @@ export class LeaderQueues {
   }
 
   #follow(name: string): void {
-    const { metadata: { state }, routes } = this.#parts;
+    const { metadata: { state }, routes } = this.#deps;
     if (this.#partitions.get(name)?.follow() === false) this.#partitions.delete(name);
     const partition = state.partitions.get(name);
     if (partition === undefined) return;
@@ -166,7 +166,7 @@ export class LeaderQueues {
 
   /** Opens all queues of the partition. Once a queue has a state record, it counts messages lost to retention. */
   #openAll(name: string): void {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#deps;
     for (const info of metadata.state.queues.of(topicOfPartition(name)).values()) {
       this.#ready.get(info.id)?.add(name);
       // Defer, because the calling segment writer is not reentrant. If this fails, the next take request retries.
@@ -176,7 +176,7 @@ export class LeaderQueues {
 
   /** Returns whether this node leads the partition and it never had a message. If so, tracks it in `#empty`. */
   #trackIfEmpty(name: string): boolean {
-    const led = this.#parts.routes.segments.led(name);
+    const led = this.#deps.routes.segments.led(name);
     if (led?.highWatermark !== 0 || !led.writer.mayBeEnd) return false;
     this.#empty.add(name);
     return true;
@@ -208,7 +208,7 @@ export class LeaderQueues {
   }
 
   #hasQueues(partition: string): boolean {
-    return this.#parts.metadata.state.queues.of(topicOfPartition(partition)).size > 0;
+    return this.#deps.metadata.state.queues.of(topicOfPartition(partition)).size > 0;
   }
 
   get isStopped(): boolean {
@@ -231,7 +231,7 @@ export class LeaderQueues {
 
   /** Acquires messages from the ready partitions in order, until the request is satisfied. */
   async take(request: LocalTakeRequest): Promise<LocallyAcquired> {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#deps;
     const info = metadata.state.queues.byId.get(request.id) ?? await this.#mustFind(request.id);
     const ready = this.#readyOf(info);
     const { version } = ready;
@@ -295,7 +295,7 @@ export class LeaderQueues {
   }
 
   #ledOf({ topic }: QueueInfo): PartitionInfo[] {
-    const { metadata, routes: { nodeId } } = this.#parts;
+    const { metadata, routes: { nodeId } } = this.#deps;
     const partitions = metadata.state.topics.get(topic)?.partitions ?? [];
     return partitions.filter((partition) => openSegmentOf(partition).leader === nodeId);
   }
@@ -304,9 +304,9 @@ export class LeaderQueues {
   #partitionOf(name: string): PartitionQueues | undefined {
     const existing = this.#partitions.get(name);
     if (existing !== undefined) return existing;
-    const info = this.#parts.routes.partitionNow(name);
-    if (info === undefined || openSegmentOf(info).leader !== this.#parts.routes.nodeId) return;
-    const partition = new PartitionQueues(this.#parts, info);
+    const info = this.#deps.routes.partitionNow(name);
+    if (info === undefined || openSegmentOf(info).leader !== this.#deps.routes.nodeId) return;
+    const partition = new PartitionQueues(this.#deps, info);
     if (this.#isStopped) partition.end();
     this.#partitions.set(name, partition);
     return partition;
@@ -315,7 +315,7 @@ export class LeaderQueues {
   /** Opens a queue with a timeout, so that a partition with unreadable state doesn't block the others. */
   async #openSoon(partition: PartitionQueues, info: QueueInfo): Promise<LeaderQueue> {
     if (!partition.isOpening(info.id)) {
-      await withLimit(this.#parts.clock, TAKE_MS, partition.open(info));
+      await withLimit(this.#deps.clock, TAKE_MS, partition.open(info));
     }
     const queue = partition.opened(info.id);
     if (queue !== undefined) return queue;
@@ -327,7 +327,7 @@ export class LeaderQueues {
     { id, partition: name, quotaOwner }: QueueTarget,
     apply: (queue: LeaderQueue) => Result | Promise<Result>,
   ): Promise<{ result: Result } | null> {
-    const info = this.#parts.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
+    const info = this.#deps.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
     try {
       const partition = this.#partitionOf(name);
       if (partition === undefined) return null;
@@ -342,7 +342,7 @@ export class LeaderQueues {
 
   /** Reports the queues in all partitions that this node leads. Partitions that time out are omitted. */
   async report(ids: readonly number[]): Promise<PartitionQueueReport[]> {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#deps;
     const infos: QueueInfo[] = [];
     for (const id of ids) {
       const info = metadata.state.queues.byId.get(id) ?? await this.#mustFind(id).catch(() => null);
@@ -354,7 +354,7 @@ export class LeaderQueues {
     const reports: PartitionQueueReport[] = [], slow = new Set<Promise<unknown>>();
     const startMs = clock.nowMs();
     await forEachConcurrently(places, async ({ info, led }) => {
-      if (clock.turns.isTimeUp) await clock.turns.next("request");
+      if (clock.scheduler.isTimeUp) await clock.scheduler.next("request");
       if (this.#isIdle(info, led)) return reports.push(emptyReport(info.id, led.index));
       const isOpen = this.#partitions.get(led.name)?.opened(info.id) !== undefined;
       if (!isOpen && clock.nowMs() > startMs + REPORT_MS) return;
@@ -382,7 +382,7 @@ export class LeaderQueues {
       if (this.#isIdle(info, led)) return emptyReport(info.id, led.index);
     }
     const queue = partition.opened(info.id) ?? await partition.open(info);
-    const mayRead = this.#reading < REPORTS_READING_MAX && this.#parts.clock.nowMs() < readsUntilMs;
+    const mayRead = this.#reading < REPORTS_READING_MAX && this.#deps.clock.nowMs() < readsUntilMs;
     if (!mayRead) return await queue.report({ mayRead });
     this.#reading++;
     return await queue.report({ mayRead }).finally(() => this.#reading--);
@@ -390,7 +390,7 @@ export class LeaderQueues {
 
   /** Finds a queue, and refreshes metadata if the requesting node's may be newer. @throws {UnknownQueueError} */
   async #mustFind(id: number): Promise<QueueInfo> {
-    const { metadata, routes } = this.#parts;
+    const { metadata, routes } = this.#deps;
     if (id > metadata.state.queues.lastId) {
       await routes.refresh("queue not found in local metadata");
     }

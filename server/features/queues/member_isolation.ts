@@ -83,7 +83,7 @@ export interface MemberFetch<R extends Round> {
 }
 
 /** Dependencies of {@link MemberIsolation}. */
-export interface MemberIsolationParts {
+export interface MemberIsolationDeps {
   readonly clock: Clock;
   readonly routes: Pick<Routes, "nodeId" | "peers">;
   readonly liveNodes: () => number[];
@@ -91,12 +91,12 @@ export interface MemberIsolationParts {
 
 /** Owns the node's per-member message counts and claims. `Queues` calls it for share fetches and acknowledgements. */
 export class MemberIsolation {
-  readonly #parts: MemberIsolationParts;
+  readonly #deps: MemberIsolationDeps;
   /** Members that hold messages or have claims, keyed by queue and lease holder. */
   readonly #members = new BoundedMap<string, Member>(MEMBERS_MAX);
 
-  constructor(parts: MemberIsolationParts) {
-    this.#parts = parts;
+  constructor(deps: MemberIsolationDeps) {
+    this.#deps = deps;
   }
 
   readonly endpoints: Endpoints = serve(ISOLATION_RPC, {
@@ -125,7 +125,7 @@ export class MemberIsolation {
     if (first === undefined) return round.isDeferred ? null : round;
     const member = this.#findOrAdd(key);
     member.session = request.session;
-    member.untilMs = this.#parts.clock.nowMs() + request.leaseMs;
+    member.untilMs = this.#deps.clock.nowMs() + request.leaseMs;
     for (const { spans } of round.acquired) member.held += countOf(spans);
     // ⛔ A claim may have arrived during the acquisition. The claiming node was told that the member is idle here.
     let mayDeliver = member.claims.size === 0;
@@ -149,7 +149,7 @@ export class MemberIsolation {
     const key = keyOf(queue, acks[0]!.holder), member = this.#find(key);
     if (member === undefined) return;
     const ended = acks.filter(({ action }) => action !== "extend"), message = member.isolated;
-    if (ended.length < acks.length) member.untilMs = this.#parts.clock.nowMs() + leaseMs();
+    if (ended.length < acks.length) member.untilMs = this.#deps.clock.nowMs() + leaseMs();
     if (message === null) member.held = Math.max(0, member.held - countOf(ended));
     else if (message.topic === topic && message.partition === partition) {
       // An acknowledgement of any other message is late, and that message is no longer counted.
@@ -165,7 +165,7 @@ export class MemberIsolation {
 
   /** Pauses the other nodes' deliveries to the member. Returns true if it holds no messages from them. */
   async #claim(key: string): Promise<boolean> {
-    const { liveNodes, routes } = this.#parts;
+    const { liveNodes, routes } = this.#deps;
     const others = liveNodes().filter((node) => node !== routes.nodeId);
     const all = await Promise.all(
       others.map((node) => this.#queryStatus(node, { key, isClaim: true })),
@@ -175,7 +175,7 @@ export class MemberIsolation {
 
   /** Removes the ended claims of other nodes. Returns whether any claim remains. */
   async #isClaimedElsewhere(key: string, member: Member): Promise<boolean> {
-    const { clock, routes } = this.#parts;
+    const { clock, routes } = this.#deps;
     await Promise.all([...member.claims].map(async ([node, claim]) => {
       const { isClaimed, isIsolated } = await this.#queryStatus(node, { key, isClaim: false });
       const nowMs = clock.nowMs();
@@ -190,12 +190,12 @@ export class MemberIsolation {
   }
 
   #queryStatus(node: number, request: { key: string; isClaim: boolean }): Promise<MemberStatus> {
-    return ISOLATION_RPC.status.call(this.#parts.routes.peers, node, request).catch(() => IDLE);
+    return ISOLATION_RPC.status.call(this.#deps.routes.peers, node, request).catch(() => IDLE);
   }
 
   #find(key: string): Member | undefined {
     const member = this.#members.get(key);
-    if (member !== undefined && member.untilMs <= this.#parts.clock.nowMs()) {
+    if (member !== undefined && member.untilMs <= this.#deps.clock.nowMs()) {
       Object.assign(member, { held: 0, isolated: null });
     }
     return member;

@@ -31,7 +31,7 @@ import {
 } from "../../metadata/mod.ts";
 import { isNotLeading } from "../../partitions/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordLocation } from "../../replication/mod.ts";
-import type { DeadLetterParts } from "./dead_letters.ts";
+import type { DeadLetterDeps } from "./dead_letters.ts";
 import type { ScanLimiter } from "./gap_scanner.ts";
 import type { PendingMessageMemory } from "./pending_message_memory.ts";
 import type { DelayListCache } from "./delay_list_reader.ts";
@@ -53,7 +53,7 @@ const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 const CLOCK_UNCERTAINTY_MS_MAX = 1000;
 
 /** Dependencies that all queues on a node share. */
-export interface QueueParts extends DeadLetterParts {
+export interface QueueDeps extends DeadLetterDeps {
   readonly random: Random;
   readonly logger: Logger;
   /** Returns the earlier and the later of local time and cluster time, in milliseconds since the Unix epoch. */
@@ -77,7 +77,7 @@ export interface QueueParts extends DeadLetterParts {
 export class PartitionQueues {
   readonly name: string;
   readonly index: number;
-  readonly parts: QueueParts;
+  readonly parts: QueueDeps;
   /** The user that requested the last change. It is charged for a state record in which no queue has changed. */
   lastCaller = "";
   readonly #nodeEpoch: string;
@@ -99,7 +99,7 @@ export class PartitionQueues {
   readonly #chain = new RecordChain();
   #lastRecord: RecordLocation | null = null;
 
-  constructor(parts: QueueParts, partition: PartitionInfo) {
+  constructor(parts: QueueDeps, partition: PartitionInfo) {
     const open = openSegmentOf(partition);
     this.parts = parts;
     this.name = partition.name;

@@ -41,7 +41,7 @@ export interface QueueRow extends
 }
 
 /** Dependencies of {@link QueueMeter}. */
-export interface QueueMeterParts {
+export interface QueueMeterDeps {
   readonly clock: Clock;
   readonly metadata: Pick<Metadata, "state">;
   readonly led: Pick<LeaderQueues, "lost" | "report">;
@@ -49,14 +49,14 @@ export interface QueueMeterParts {
 
 /** Caches the queue statistics. The metrics and the node's status report read it. */
 export class QueueMeter {
-  readonly #parts: QueueMeterParts;
+  readonly #deps: QueueMeterDeps;
   #cached = { rows: [] as QueueRow[], atMs: -Infinity };
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_queue_lost_messages_total: counter(
         "Queue messages that were deleted before they were acknowledged.",
-        () => this.#parts.led.lost,
+        () => this.#deps.led.lost,
       ),
     }),
     defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
@@ -97,13 +97,13 @@ export class QueueMeter {
     },
   ];
 
-  constructor(parts: QueueMeterParts) {
-    this.#parts = parts;
+  constructor(deps: QueueMeterDeps) {
+    this.#deps = deps;
   }
 
   /** Returns the cached statistics, and refreshes them if they are stale. Never rejects. */
   async now(): Promise<readonly QueueRow[]> {
-    const { clock, metadata } = this.#parts;
+    const { clock, metadata } = this.#deps;
     if (metadata.state.queues.byId.size === 0) return [];
     if (clock.nowMs() - this.#cached.atMs > AGE_MS_MAX) {
       this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
@@ -113,7 +113,7 @@ export class QueueMeter {
   }
 
   async #refresh(): Promise<void> {
-    const { clock, led, metadata } = this.#parts;
+    const { clock, led, metadata } = this.#deps;
     const byId = new Map(metadata.state.queues.byId);
     const all = Map.groupBy(await led.report([...byId.keys()]), ({ id }) => id);
     const rows = [...all].map(([id, reports]): QueueRow => {

@@ -29,10 +29,10 @@ export type ChangeEndpoint<Args, Result> = LocalEndpoint<
 
 /** Declares an RPC for the named method of {@link LeaderQueue}. */
 function changeRpc<Name extends keyof LeaderQueue>() {
-  type Parts = LeaderQueue[Name] extends (...args: infer Args) => infer Result
+  type Deps = LeaderQueue[Name] extends (...args: infer Args) => infer Result
     ? [Args, Awaited<Result>]
     : never;
-  return rpc<ChangeRequest<Parts[0]>, ChangeResponse<Parts[1]>>();
+  return rpc<ChangeRequest<Deps[0]>, ChangeResponse<Deps[1]>>();
 }
 
 /** The queue service. `queues.ts` calls it. */

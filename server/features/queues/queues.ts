@@ -27,7 +27,7 @@ import { addTo, hasCapacity } from "./delivery.ts";
 import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import type { MemberIsolation } from "./member_isolation.ts";
-import type { QueueParts } from "./partition_queues.ts";
+import type { QueueDeps } from "./partition_queues.ts";
 import {
   type DeadLetterSearch,
   listPendingDeadLetters,
@@ -126,8 +126,8 @@ interface RemoteWait {
 }
 
 /** Dependencies of {@link Queues}. */
-export interface QueuesParts
-  extends Pick<QueueParts, "clock" | "dates" | "logger" | "metadata" | "random" | "routes"> {
+export interface QueuesDeps
+  extends Pick<QueueDeps, "clock" | "dates" | "logger" | "metadata" | "random" | "routes"> {
   readonly led: LeaderQueues;
   readonly forwarded: ForwardedTakes;
   readonly isolation: MemberIsolation;
@@ -136,7 +136,7 @@ export interface QueuesParts
 
 /** Implements the queue operations for all client protocols, which call it through the broker. */
 export class Queues {
-  readonly #parts: QueuesParts;
+  readonly #parts: QueuesDeps;
   readonly #rpc: ReturnType<typeof serveQueues>;
   /** Keyed by node id and queue id. */
   readonly #remoteWaits: Map<string, RemoteWait> = new Map();
@@ -145,7 +145,7 @@ export class Queues {
   /** Request counter, used to choose the first node round-robin. */
   #turn = 0;
 
-  constructor(parts: QueuesParts) {
+  constructor(parts: QueuesDeps) {
     this.#parts = parts;
     this.#rpc = serveQueues(parts);
   }

@@ -70,7 +70,7 @@ export interface OneShotTransaction {
 }
 
 /** Dependencies of {@link OneShotTransactions}. */
-export interface OneShotTransactionsParts {
+export interface OneShotTransactionsDeps {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly calls: Pick<TransactionCalls, "addOffsets" | "end" | "init">;
@@ -84,13 +84,13 @@ export interface OneShotTransactionsParts {
 
 /** Runs one-shot transactions, and owns the node's pool of reusable transactional ids. The HTTP API calls it. */
 export class OneShotTransactions {
-  readonly #parts: OneShotTransactionsParts;
+  readonly #deps: OneShotTransactionsDeps;
   /** The numbers of the unused ids for requests without a key. */
   readonly #free: number[] = [];
   #numbers = 0;
 
-  constructor(parts: OneShotTransactionsParts) {
-    this.#parts = parts;
+  constructor(deps: OneShotTransactionsDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -105,7 +105,7 @@ export class OneShotTransactions {
     const user = encodeURIComponent(owner);
     if (key !== null) return await this.#commit(`$http/${user}/${key}`, transaction);
     const number = this.#free.pop() ?? ++this.#numbers;
-    const result = await this.#commit(`$node/${user}/${this.#parts.nodeId}/${number}`, transaction);
+    const result = await this.#commit(`$node/${user}/${this.#deps.nodeId}/${number}`, transaction);
     // ⛔ Reuse the id only after a success. After a failure, its transaction may be stuck on a partition without a
     // quorum, and would block the next request that uses the id.
     this.#free.push(number);
@@ -113,7 +113,7 @@ export class OneShotTransactions {
   }
 
   async #commit(id: string, transaction: OneShotTransaction): Promise<string> {
-    const { calls, timeoutMsMax } = this.#parts;
+    const { calls, timeoutMsMax } = this.#deps;
     const { key, owner = "" } = transaction;
     const start = {
       owner,
@@ -151,7 +151,7 @@ export class OneShotTransactions {
     { group, owner = "" }: OneShotTransaction,
   ): Promise<void> {
     if (group === null) return;
-    const { calls, clock, endOf } = this.#parts;
+    const { calls, clock, endOf } = this.#deps;
     const offsets = await Promise.all(group.positions.map(async (position) => {
       const { from, partition, to, topicId } = position;
       const end = await endOf(partition, topicId);
@@ -176,7 +176,7 @@ export class OneShotTransactions {
     const packed = batches.map(({ pack }) => pack(writer));
     const write = { transactionalId, mayAdd: true };
     return await Promise.all(
-      batches.map(({ partition }, i) => this.#parts.append(partition, packed[i]!, write)),
+      batches.map(({ partition }, i) => this.#deps.append(partition, packed[i]!, write)),
     );
   }
 }

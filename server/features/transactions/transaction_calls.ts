@@ -30,10 +30,10 @@ import type { Decision, ProducerEpoch, ProducerStart } from "./transactional_id.
 
 /** Declares an RPC for the named coordinator method. All of these methods are idempotent. */
 function transactionRpc<Name extends keyof TransactionCoordinator>() {
-  type Parts = TransactionCoordinator[Name] extends (...args: infer Args) => Promise<infer Response>
+  type Deps = TransactionCoordinator[Name] extends (...args: infer Args) => Promise<infer Response>
     ? [Args, Response]
     : never;
-  return coordinatorRpc<Parts[0], Parts[1]>({ isIdempotent: true });
+  return coordinatorRpc<Deps[0], Deps[1]>({ isIdempotent: true });
 }
 
 const TRANSACTION_RPC = defineService("transactions", {
@@ -69,7 +69,7 @@ export function serveTransactions(
 }
 
 /** Dependencies of {@link TransactionCalls}. */
-export interface TransactionCallsParts {
+export interface TransactionCallsDeps {
   readonly coordinator: TransactionCoordinator;
   readonly partitions: TransactionPartitions;
   readonly routes: Routes;
@@ -82,32 +82,32 @@ export interface TransactionCallsParts {
  * offsets topic is unknown, no transaction ever ran, so queries return an empty result.
  */
 export class TransactionCalls {
-  readonly #parts: TransactionCallsParts;
+  readonly #deps: TransactionCallsDeps;
   readonly #rpc: ReturnType<typeof serveTransactions>;
 
-  constructor(parts: TransactionCallsParts) {
-    this.#parts = parts;
-    this.#rpc = serveTransactions(parts.coordinator);
+  constructor(deps: TransactionCallsDeps) {
+    this.#deps = deps;
+    this.#rpc = serveTransactions(deps.coordinator);
   }
 
   #call<Args extends unknown[], Response>(
     endpoint: CoordinatorEndpoint<Args, Response>,
     ...args: NoInfer<Args>
   ): Promise<Response> {
-    return callCoordinator(this.#parts.routes, endpoint, args);
+    return callCoordinator(this.#deps.routes, endpoint, args);
   }
 
   async init(
     transactionalId: string,
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }> {
-    await this.#parts.ensureOffsetsTopic();
+    await this.#deps.ensureOffsetsTopic();
     return await this.#call(this.#rpc.init, transactionalId, start);
   }
 
   /** Adds a partition to a transaction, or verifies that it was added. Partition leaders call it. */
   readonly join: JoinTransaction = async (join) => {
-    await this.#parts.ensureOffsetsTopic();
+    await this.#deps.ensureOffsetsTopic();
     return await this.#call(this.#rpc.join, join);
   };
 
@@ -153,7 +153,7 @@ export class TransactionCalls {
 
   /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]> {
-    return this.#parts.partitions.producers(partition);
+    return this.#deps.partitions.producers(partition);
   }
 
   /**
@@ -163,7 +163,7 @@ export class TransactionCalls {
    * @throws {InvalidTransactionStateError | ProducerFencedError}
    */
   async abortHanging(partition: string, { epoch, producerId }: ProducerEpoch): Promise<void> {
-    const { partitions, routes } = this.#parts;
+    const { partitions, routes } = this.#deps;
     const { topicEpoch } = await routes.mustFindPartition(partition);
     const open = (await partitions.producers(partition))
       .find((each) => each.producerId === producerId && each.openFrom !== null);

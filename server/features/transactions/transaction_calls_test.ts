@@ -11,7 +11,7 @@ import type { Attempt } from "../../partitions/mod.ts";
 import {
   serveTransactions,
   TransactionCalls,
-  type TransactionCallsParts,
+  type TransactionCallsDeps,
 } from "./transaction_calls.ts";
 
 /** Exceeds `Number.MAX_SAFE_INTEGER`. */
@@ -25,8 +25,8 @@ function callsWith(
   const ends: TransactionEnd[] = [];
   const idOf = (transaction: bigint) =>
     Promise.resolve(tracked.includes(transaction) ? "id" : null);
-  const coordinator = { idOf } as TransactionCallsParts["coordinator"];
-  const parts = {
+  const coordinator = { idOf } as TransactionCallsDeps["coordinator"];
+  const deps = {
     coordinator,
     partitions: {
       producers: () =>
@@ -46,7 +46,7 @@ function callsWith(
       peers: loopbackPeers(() => serveTransactions(coordinator)),
     },
   };
-  const calls: TransactionCalls = new TransactionCalls(fake<TransactionCallsParts>(parts));
+  const calls: TransactionCalls = new TransactionCalls(fake<TransactionCallsDeps>(deps));
   return { calls, ends };
 }
 

@@ -112,7 +112,7 @@ export interface TransactionReport extends Producer {
 }
 
 /** Dependencies of a {@link TransactionCoordinator}. */
-export interface TransactionCoordinatorParts extends IdLimits {
+export interface TransactionCoordinatorDeps extends IdLimits {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
@@ -180,7 +180,7 @@ class Term {
 export class TransactionCoordinator {
   /** Number of idle ids that this node has evicted because their owner reached its memory quota. */
   evictedIds = 0;
-  readonly #parts: TransactionCoordinatorParts;
+  readonly #deps: TransactionCoordinatorDeps;
   readonly #log: SegmentOwner;
   readonly #writer: OffsetWriter;
   readonly #markerJob: BackgroundJob;
@@ -209,22 +209,22 @@ export class TransactionCoordinator {
     },
   ];
 
-  constructor(parts: TransactionCoordinatorParts) {
-    this.#parts = parts;
+  constructor(deps: TransactionCoordinatorDeps) {
+    this.#deps = deps;
     const advice = "See docs/operating/runbooks/long-running-transaction.md";
-    this.#markerJob = parts.jobs.register({
+    this.#markerJob = deps.jobs.register({
       name: "transaction-marker",
       impact: "a transaction marker can't be written, which blocks read_committed consumers",
       advice,
     });
-    this.#timeoutJob = parts.jobs.register({
+    this.#timeoutJob = deps.jobs.register({
       name: "transaction-timeout",
       impact: "a timed-out transaction can't be aborted, which blocks read_committed consumers",
       advice,
     });
-    this.#term = new Term(parts);
-    this.#log = parts.groups.log;
-    this.#writer = parts.groups.writer;
+    this.#term = new Term(deps);
+    this.#log = deps.groups.log;
+    this.#writer = deps.groups.writer;
     this.#log.addState({ load: () => this.#load(), release: () => this.#release() });
   }
 
@@ -233,7 +233,7 @@ export class TransactionCoordinator {
     transactionalId: string,
     start: ProducerStart,
   ): Promise<Producer & { result: string | null }> {
-    const timeoutMsMax = this.#parts.timeoutMsMax();
+    const timeoutMsMax = this.#deps.timeoutMsMax();
     const { length } = transactionalId;
     if (length === 0 || length > NAME_CHARS_MAX) {
       const text =
@@ -255,7 +255,7 @@ export class TransactionCoordinator {
    * partitions or none. Returns an error or `null` per partition.
    */
   async addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]> {
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     const found = await Promise.all(names.map((name) =>
       routes.mustFindPartition(name).then(
         ({ topicEpoch }): PartitionWithEpoch => ({ partition: name, topicEpoch }),
@@ -295,7 +295,7 @@ export class TransactionCoordinator {
       const transaction = id.add(producer, { partitions }, now);
       openShares.add(id, partitions);
       const markerBytes = MARKER_BYTES * (id.saved.partitions.size - before);
-      this.#parts.storageQuotas.charge(id.saved.owner, "state", markerBytes);
+      this.#deps.storageQuotas.charge(id.saved.owner, "state", markerBytes);
       return transaction;
     };
   }
@@ -308,7 +308,7 @@ export class TransactionCoordinator {
    * @throws {GroupError} if the member may not commit.
    */
   async addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]> {
-    const { groups } = this.#parts;
+    const { groups } = this.#deps;
     const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = request;
     const { found, owner } = await groups.prepareCommits(groupId, offsets, caller);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
@@ -337,7 +337,7 @@ export class TransactionCoordinator {
           (sum, each) => sum + each.partition.length + (each.value?.length ?? 0),
           0,
         );
-        this.#parts.storageQuotas.charge(caller, "state", ENTRY_OVERHEAD_BYTES + bytes);
+        this.#deps.storageQuotas.charge(caller, "state", ENTRY_OVERHEAD_BYTES + bytes);
       }
       return errors;
     });
@@ -366,7 +366,7 @@ export class TransactionCoordinator {
     offsets: TransactionOffsets["offsets"],
   ): Promise<void> {
     const names = offsets.map(({ partition }) => partition);
-    const positions = await this.#parts.committedOffsets.fetchOffsets(groupId, names);
+    const positions = await this.#deps.committedOffsets.fetchOffsets(groupId, names);
     for (const { from, partition } of offsets) {
       const offset = positions.get(partition)?.offset ?? null;
       if (offset === from) continue;
@@ -459,7 +459,7 @@ export class TransactionCoordinator {
     const ids = await this.#log.serve(() => [...this.#term.ids.all()])
       .catch(fallbackOn("notLeader", []));
     const reports: TransactionReport[] = [];
-    await this.#parts.clock.turns.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
+    await this.#deps.clock.scheduler.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
     return reports;
   }
 
@@ -474,7 +474,7 @@ export class TransactionCoordinator {
 
   /** Like {@link #enqueue}, but waits and retries if the id's previous transaction is still completing. */
   async #change<T>(name: string, change: Change<T>): Promise<T> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     for (let deadlineMs: number | undefined;;) {
       try {
         return await this.#enqueue(name, change);
@@ -490,7 +490,7 @@ export class TransactionCoordinator {
   async #awaitCompletion(name: string, limitMs: number): Promise<boolean> {
     const ending = this.#term.endings.get(name);
     if (limitMs <= 0) return false;
-    return ending === undefined || await withLimit(this.#parts.clock, limitMs, ending.promise);
+    return ending === undefined || await withLimit(this.#deps.clock, limitMs, ending.promise);
   }
 
   /** Queues a change. Settles with its result or error once the change is committed. */
@@ -505,7 +505,7 @@ export class TransactionCoordinator {
   #schedule(): void {
     if (this.#isScheduled || this.#requests.size === 0) return;
     this.#isScheduled = true;
-    this.#parts.clock.soon(() =>
+    this.#deps.clock.soon(() =>
       this.#log.serve(() => {
         this.#isScheduled = false;
         this.#decide();
@@ -523,7 +523,7 @@ export class TransactionCoordinator {
   #decide(): void {
     const term = this.#term;
     const { baseOffset, segment } = this.#log.next;
-    const { clock, producerIds: { isOwnProducerId, newProducerId } } = this.#parts;
+    const { clock, producerIds: { isOwnProducerId, newProducerId } } = this.#deps;
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
     const append = this.#writer.begin(PREPAID);
     const writes: Write[] = [];
@@ -615,7 +615,7 @@ export class TransactionCoordinator {
   }
 
   #recordEviction(name: string, user: string): void {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     this.evictedIds++;
     if (!this.#evictionLog.admit(clock.nowMs())) return;
     const fields = { user, id: name, total: this.evictedIds };
@@ -648,7 +648,7 @@ export class TransactionCoordinator {
     term.unsaved.delete(name);
     if (state !== "open") term.deadlinesMs.delete(name);
     else if (!isSameTransaction) {
-      term.deadlinesMs.set(name, this.#parts.clock.nowMs() + timeoutMs - openMs);
+      term.deadlinesMs.set(name, this.#deps.clock.nowMs() + timeoutMs - openMs);
     }
     if (id.isEnding) {
       term.endings.set(name, Promise.withResolvers());
@@ -660,7 +660,7 @@ export class TransactionCoordinator {
   /** Sends the transaction marker to one partition, and retries until it is committed. */
   #sendMarker(term: Term, id: TransactionalId, end: TransactionEnd): void {
     const subject = `${end.partition}, transactional id ${id.name}`;
-    this.#markerJob.track(this.#parts.partitions.end(end), subject).then(() => {
+    this.#markerJob.track(this.#deps.partitions.end(end), subject).then(() => {
       id.onEnded(end.partition);
       if (id.isEnding) return;
       term.ids.put(id);
@@ -672,7 +672,7 @@ export class TransactionCoordinator {
 
   #scheduleTick(): void {
     if (this.#isStopped) return;
-    this.#timer ??= this.#parts.clock.after(TICK_MS, () => {
+    this.#timer ??= this.#deps.clock.after(TICK_MS, () => {
       this.#timer = null;
       this.check();
       this.#tick();
@@ -681,7 +681,7 @@ export class TransactionCoordinator {
 
   #tick(): void {
     const term = this.#term;
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     this.#timeoutJob.retain((name) => term.deadlinesMs.has(name));
     for (const retry of term.retries.splice(0)) retry();
     for (const [name, deadlineMs] of term.deadlinesMs) {
@@ -703,7 +703,7 @@ export class TransactionCoordinator {
     this.#timeoutJob.track(abort, name)
       .then((isAborted) => {
         const fields = { id: name, user: owner, timeoutMs };
-        if (isAborted) this.#parts.logger.log("info", "aborted a timed-out transaction", fields);
+        if (isAborted) this.#deps.logger.log("info", "aborted a timed-out transaction", fields);
       }, () => {});
   }
 
@@ -722,7 +722,7 @@ export class TransactionCoordinator {
     if (!this.#log.isLocal) return;
     await this.#log.serve(() => {
       const { ids, writing } = this.#term;
-      const beforeMs = earliestWallMs(this.#parts.clock) - IDLE_EXPIRY_MS;
+      const beforeMs = earliestWallMs(this.#deps.clock) - IDLE_EXPIRY_MS;
       const append = this.#writer.begin(PREPAID);
       for (const idle of ids.idle) {
         for (const { name, saved } of idle) {
@@ -741,12 +741,12 @@ export class TransactionCoordinator {
 
   /** Loads the ids from the offset table, which the group coordinator has already refreshed. */
   async #load(): Promise<void> {
-    const { clock, committedOffsets: { table } } = this.#parts;
+    const { clock, committedOffsets: { table } } = this.#deps;
     const ids: TransactionalId[] = [];
-    await clock.turns.forEach([...table.transactionalIds], ([name, stored]) => {
+    await clock.scheduler.forEach([...table.transactionalIds], ([name, stored]) => {
       ids.push(TransactionalId.decode(name, stored));
     });
-    await clock.turns.forEach(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
+    await clock.scheduler.forEach(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
       if (id.isIdle) return this.#install(id);
       this.#term.ids.openShares.add(id, id.saved.partitions.values());
       // ⛔ Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
@@ -760,7 +760,7 @@ export class TransactionCoordinator {
     for (const { resolve } of this.#term.endings.values()) resolve();
     // This node may still be the owner, in which case no other node completes these transactions.
     if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#scheduleTick();
-    this.#term = new Term(this.#parts);
+    this.#term = new Term(this.#deps);
   }
 }
 

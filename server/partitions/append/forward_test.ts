@@ -12,14 +12,14 @@ import {
 } from "../../common/mod.ts";
 import { ConnectionLostError, OverloadedError } from "../../rpc/mod.ts";
 import { sendToLeader } from "./forward.ts";
-import { Routes, type RoutesParts } from "../routing/routes.ts";
+import { Routes, type RoutesDeps } from "../routing/routes.ts";
 
 const REQUEST = { partition: "t", batch: batchOf(new Uint8Array(1)), write: null, hasPuts: false };
 
 /** Node 1 routes to the only replica of `t`. `append` is called for each attempt, local or remote. */
 function routesTo(leader: number, clock: SimClock, append: () => Promise<never>): Routes {
   const segment = { number: 1, baseOffset: 0, leader, replicas: [leader], count: null };
-  return new Routes(fake<RoutesParts>({
+  return new Routes(fake<RoutesDeps>({
     random: NO_JITTER,
     nodeId: 1,
     clock,

@@ -35,16 +35,16 @@ export interface ReadMemory {
 
 /** Owns a node's idle read buffers, and limits concurrent disk reads. Called by the cache's sources. */
 export class ReadBuffers {
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   readonly #clock: Pick<Clock, "nowMs">;
   /** Idle buffers, most recently used last. */
   readonly #idle: { buffer: Uint8Array; sinceMs: number }[] = [];
   #reads = 0;
   readonly #queue: (() => void)[] = [];
 
-  constructor(clock: Pick<Clock, "nowMs" | "turns">) {
+  constructor(clock: Pick<Clock, "nowMs" | "scheduler">) {
     this.#clock = clock;
-    this.#turns = clock.turns;
+    this.#scheduler = clock.scheduler;
   }
 
   /**
@@ -53,7 +53,7 @@ export class ReadBuffers {
    */
   begin(count: number): Promise<void> | undefined {
     const lane = laneOf(count);
-    return this.#turns.admit(lane, READ_MS[lane])?.then(this.#takeSlot) ?? this.#takeSlot();
+    return this.#scheduler.admit(lane, READ_MS[lane])?.then(this.#takeSlot) ?? this.#takeSlot();
   }
 
   /** Finishes a read and admits the next one. Pass the same `count` as to {@link begin}. */
@@ -61,7 +61,7 @@ export class ReadBuffers {
     const waiting = this.#queue.shift(), lane = laneOf(count);
     if (waiting === undefined) this.#reads--;
     else waiting();
-    this.#turns.finish(lane, READ_MS[lane]);
+    this.#scheduler.finish(lane, READ_MS[lane]);
   }
 
   readonly #takeSlot = (): Promise<void> | undefined => {

@@ -20,7 +20,7 @@ import type { Routes } from "../routing/routes.ts";
 export const UNCONFIRMED_MS_MAX = 3000;
 
 /** Dependencies of {@link ZoneFetch}. */
-export interface ZoneFetchParts {
+export interface ZoneFetchDeps {
   readonly routes: Routes;
   /** Whether consumers can be redirected to the node: it is connected, has a healthy disk and isn't shutting down. */
   readonly isAvailable: (node: number) => boolean;
@@ -43,7 +43,7 @@ interface PendingWatermark {
 export class ZoneFetch {
   /** Whether this node is in the consumer's zone. */
   readonly isLocal: boolean;
-  readonly #parts: ZoneFetchParts;
+  readonly #deps: ZoneFetchDeps;
   readonly #rack: string;
   readonly #mayRead: (partition: string) => boolean;
   readonly #requested: Map<string, PendingWatermark> = new Map();
@@ -55,14 +55,14 @@ export class ZoneFetch {
 
   /** @param mayRead Authorizes a partition. Unauthorized ones are treated as unknown. Default: allows all. */
   constructor(
-    parts: ZoneFetchParts,
+    deps: ZoneFetchDeps,
     rack: string,
     mayRead: (partition: string) => boolean = () => true,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#rack = rack;
     this.#mayRead = mayRead;
-    this.isLocal = parts.routes.zones.zoneOf(parts.routes.nodeId) === rack;
+    this.isLocal = deps.routes.zones.zoneOf(deps.routes.nodeId) === rack;
   }
 
   /**
@@ -70,7 +70,7 @@ export class ZoneFetch {
    * older offsets. The Java client rejects a node that metadata doesn't list as a replica, and retries forever.
    */
   preferredReplica(partition: string): number | null {
-    const { isAvailable, routes } = this.#parts;
+    const { isAvailable, routes } = this.#deps;
     const info = this.#find(partition);
     if (info === undefined) return null;
     const { leader, replicas } = openSegmentOf(info);
@@ -93,7 +93,7 @@ export class ZoneFetch {
     partition: string,
     { leaderEpoch, offset, ...isolation }: { offset: number; leaderEpoch: number } & Isolation,
   ): FetchedMessages | "cutOff" | null {
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     const info = this.isLocal ? this.#find(partition) : undefined;
     if (info === undefined) return null;
     const { leader, number } = openSegmentOf(info);
@@ -119,7 +119,7 @@ export class ZoneFetch {
   /** Queries the leaders of the partitions that {@link emptyFetchFrom} has handled since the last call. */
   queryLeaders(): void {
     if (this.#unsent.length === 0) return;
-    this.#sentMs = this.#parts.routes.clock.nowMs();
+    this.#sentMs = this.#deps.routes.clock.nowMs();
     for (const requested of Map.groupBy(this.#unsent, ([, { leader }]) => leader).values()) {
       const call: Promise<void> = this.#query(new Map(requested)).finally(() =>
         this.#calls.delete(call)
@@ -131,7 +131,7 @@ export class ZoneFetch {
 
   /** Resolves when all leaders have responded, or `ageMsMax` after the RPCs were sent. */
   async awaitLeaders(ageMsMax: number): Promise<void> {
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     const leftMs = this.#sentMs + ageMsMax - routes.clock.nowMs();
     if (this.#calls.size === 0 || leftMs <= 0) return;
     await withLimit(routes.clock, leftMs, Promise.all(this.#calls));
@@ -145,16 +145,16 @@ export class ZoneFetch {
 
   /** Adds the response's record bytes to the zone traffic metrics. */
   countSent(bytes: number): void {
-    this.#parts.routes.zones.countSent(this.#rack, bytes);
+    this.#deps.routes.zones.countSent(this.#rack, bytes);
   }
 
   #find(partition: string): PartitionInfo | undefined {
-    return this.#mayRead(partition) ? this.#parts.routes.partitionNow(partition) : undefined;
+    return this.#mayRead(partition) ? this.#deps.routes.partitionNow(partition) : undefined;
   }
 
   /** Sends one RPC to one leader. Never rejects. */
   async #query(partitions: ReadonlyMap<string, PendingWatermark>): Promise<void> {
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     for (const { followed } of partitions.values()) followed.pendingCalls++;
     const ends = await findEndOffsets(routes, partitions.keys());
     for (const [partition, requested] of partitions) {

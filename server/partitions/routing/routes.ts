@@ -60,7 +60,7 @@ const UNAVAILABLE_FOR_MS = 10_000;
 const METADATA_AGE_MS = { min: 1000, max: 3_600_000 } as const;
 
 /** Dependencies of {@link Routes}. */
-export interface RoutesParts {
+export interface RoutesDeps {
   nodeId: number;
   clusterId: string;
   metadata: Metadata;
@@ -141,21 +141,21 @@ export class Routes {
     lastMs: -Infinity,
   };
 
-  constructor(parts: RoutesParts) {
-    this.nodeId = parts.nodeId;
-    this.segments = parts.segments;
-    this.peers = parts.peers;
-    this.topicIds = new TopicIds(parts.clusterId);
-    this.decompression = parts.decompression;
-    this.memory = parts.memory;
-    this.joinTransaction = parts.joinTransaction;
-    this.#metadata = parts.metadata;
-    this.clock = parts.clock;
-    this.#random = parts.random;
+  constructor(deps: RoutesDeps) {
+    this.nodeId = deps.nodeId;
+    this.segments = deps.segments;
+    this.peers = deps.peers;
+    this.topicIds = new TopicIds(deps.clusterId);
+    this.decompression = deps.decompression;
+    this.memory = deps.memory;
+    this.joinTransaction = deps.joinTransaction;
+    this.#metadata = deps.metadata;
+    this.clock = deps.clock;
+    this.#random = deps.random;
     this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
-    this.buffers = new ReadBuffers(parts.clock);
-    this.cache = parts.cache;
-    this.#startMs = parts.clock.nowMs();
+    this.buffers = new ReadBuffers(deps.clock);
+    this.cache = deps.cache;
+    this.#startMs = deps.clock.nowMs();
   }
 
   /** Returns the partition from local metadata, without a refresh. */

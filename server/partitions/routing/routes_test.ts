@@ -5,7 +5,7 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../../common/mod.ts";
 import type { Metadata, PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
 import { CallTooLargeError, ConnectionLostError, PeerUnavailableError } from "../../rpc/mod.ts";
-import { Routes, type RoutesParts } from "./routes.ts";
+import { Routes, type RoutesDeps } from "./routes.ts";
 
 /** The routes of a node with one partition in metadata, which node 2 leads. */
 function setUp() {
@@ -29,7 +29,7 @@ function setUp() {
     isConnected: () => away.returned === null,
     connected: () => away.returned ?? Promise.resolve(),
   };
-  const parts = fake<RoutesParts>({
+  const deps = fake<RoutesDeps>({
     random: NO_JITTER,
     nodeId: 1,
     metadata,
@@ -38,7 +38,7 @@ function setUp() {
     segments: {},
     peers,
   });
-  const routes = new Routes(parts);
+  const routes = new Routes(deps);
   return { away, clock, routes, silent };
 }
 

@@ -29,7 +29,7 @@ const POLL_MS = 20;
 export const LISTED_MS = 3000;
 
 /** Dependencies of {@link Takeovers}. */
-export interface TakeoversParts {
+export interface TakeoversDeps {
   readonly clock: Pick<Clock, "nowMs">;
   readonly metadata: Pick<Metadata, "changeOf" | "state">;
   readonly peers: Pick<Peers, "disconnectedSinceMs">;
@@ -40,17 +40,17 @@ export interface TakeoversParts {
 
 /** Tracks a node's view of ongoing failovers. The Kafka protocol consults it for metadata responses. */
 export class Takeovers {
-  readonly #parts: TakeoversParts;
+  readonly #deps: TakeoversDeps;
   /** Number of partitions that each node led at the last metadata change. */
   readonly #leads: Map<number, number> = new Map();
 
-  constructor(parts: TakeoversParts) {
-    this.#parts = parts;
+  constructor(deps: TakeoversDeps) {
+    this.#deps = deps;
   }
 
   /** If the partition's leader has just disconnected, waits up to {@link SUCCESSOR_MS_MAX} for a new leader. */
   async awaitSuccessor(partition: string): Promise<void> {
-    const { clock, metadata, peers } = this.#parts;
+    const { clock, metadata, peers } = this.#deps;
     for (;;) {
       const info = metadata.state.partitions.get(partition);
       if (info === undefined) return;
@@ -64,14 +64,14 @@ export class Takeovers {
 
   /** Whether a disconnected node should still appear in the broker list. */
   isListed(node: number): boolean {
-    const { clock, peers } = this.#parts;
+    const { clock, peers } = this.#deps;
     const lostMs = clock.nowMs() - peers.disconnectedSinceMs(node);
     return lostMs >= 0 && lostMs < LISTED_MS;
   }
 
   /** Must be called after each metadata change. */
   changed(): void {
-    const { watermarkWatcher, isLeaving, metadata: { state: { leads, nodes } } } = this.#parts;
+    const { watermarkWatcher, isLeaving, metadata: { state: { leads, nodes } } } = this.#deps;
     for (const id of nodes.keys()) {
       const before = this.#leads.get(id) ?? 0;
       this.#leads.set(id, leads.of(id));

@@ -19,7 +19,7 @@ import { MESSAGE_ROUTES } from "./messages.ts";
 import { metricRoutes } from "./metrics.ts";
 import { NODE_ROUTES } from "./nodes.ts";
 import { COMMIT_OFFSETS_ROUTE, LIST_OFFSETS_ROUTE } from "./offsets.ts";
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import { HttpError, invalidRequest, problemResponse } from "./problems.ts";
 import { QUEUE_OPERATION_ROUTES } from "./queue_operations.ts";
 import { QUEUE_ROUTES } from "./queues.ts";
@@ -67,7 +67,7 @@ const HEADERS = {
 };
 
 /** Creates the node's HTTP application. */
-export function makeApp(parts: HttpParts): App {
+export function makeApp(deps: HttpDeps): App {
   const app = newApp();
   /** Authenticates a request. Returns the error to reject it with, or `null`. */
   const admit = async (context: Context<AppEnv>): Promise<unknown> => {
@@ -78,11 +78,11 @@ export function makeApp(parts: HttpParts): App {
       context.set("access", access);
       // A login carries a password, so it is not treated as anonymous access.
       const isLogin = path === SESSION_PATH && request.method === "POST";
-      const isPublic = path === METRICS_PATH && parts.hasPublicMetrics;
+      const isPublic = path === METRICS_PATH && deps.hasPublicMetrics;
       const mustLogIn = access.mustLogIn && !isPublic;
       const isOpen = access.user === null && !mustLogIn && !isLogin;
       const loginOrigin = isLogin ? request.headers.get("origin") : loginOriginOf(request);
-      const rejection = rejectionOf(request, { isOpen, loginOrigin, ...parts.names() });
+      const rejection = rejectionOf(request, { isOpen, loginOrigin, ...deps.names() });
       if (rejection !== null || !mustLogIn || !NEEDS_LOGIN.test(path)) return rejection;
       return new UnauthenticatedError("authentication required: use curl -u NAME:PASSWORD");
     } catch (error) {
@@ -130,11 +130,11 @@ export function makeApp(parts: HttpParts): App {
   });
   app.use(SESSION_PATH, sessionBodyLimit);
   for (const [tag, routes] of Object.entries(ROUTES)) {
-    for (const register of routes) register(app, { parts, tag });
+    for (const register of routes) register(app, { deps, tag });
   }
-  if (parts.loadConsole !== null) app.route("/", consoleRoutes(parts.loadConsole));
-  app.route("/", metricRoutes(parts));
-  app.route("/", healthRoutes(parts));
+  if (deps.loadConsole !== null) app.route("/", consoleRoutes(deps.loadConsole));
+  app.route("/", metricRoutes(deps));
+  app.route("/", healthRoutes(deps));
   // ⛔ Cache the document. It requires no authentication and takes up to 100 ms to generate.
   let document: ReturnType<typeof openApiOf> | null = null;
   app.get("/openapi.json", (context) => context.json(document ??= openApiOf(app)));

@@ -33,7 +33,7 @@ const LINE_HEAD_BYTES_MAX = 24;
 const KEY_REUSED = "idempotencyKeyReused";
 
 /** Dependencies of the append functions. */
-export interface AppendParts {
+export interface AppendDeps {
   readonly broker: Broker;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
@@ -43,8 +43,8 @@ export interface AppendParts {
 }
 
 /** Returns the dependencies of a request's appends. */
-export function appendPartsOf({ broker, parts, session }: RouteCall): AppendParts {
-  return { ...parts, broker, clock: session.client.clock, connection: session.number };
+export function appendDepsOf({ broker, deps, session }: RouteCall): AppendDeps {
+  return { ...deps, broker, clock: session.client.clock, connection: session.number };
 }
 
 /** A message to append. */
@@ -59,7 +59,7 @@ export interface MessageToAppend extends Pick<Message, "headers" | "key" | "valu
  * @throws the partition's error if nothing was stored, or {@link HttpError} after a partial write.
  */
 export async function appendMessages(
-  parts: AppendParts,
+  deps: AppendDeps,
   topic: string,
   { idempotencyKey, messages }: {
     /** Already qualified with the user's `Access.keyScope`. */
@@ -67,7 +67,7 @@ export async function appendMessages(
     messages: readonly MessageToAppend[];
   },
 ): Promise<MessagePosition[]> {
-  const { broker, clock } = parts;
+  const { broker, clock } = deps;
   const timestampMs = Math.round(clock.wallMs());
   const batches = new Map<string, { message: Message; index: number }[]>();
   const routed: RoutedMessage[] = [];
@@ -76,13 +76,13 @@ export async function appendMessages(
     // A retry may arrive on another connection and must choose the same partition.
     const chosenBy = key ??
       (idempotencyKey ? new TextEncoder().encode(idempotencyKey) : null);
-    const name = await partitionFor(parts, topic, { key: chosenBy, partition });
+    const name = await partitionFor(deps, topic, { key: chosenBy, partition });
     const batch = batches.get(name) ?? [];
     batch.push({ message: { offset: batch.length, timestampMs, key, value, headers }, index });
     batches.set(name, batch);
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }
-  const copies = await tombstoneCopies(parts, routed);
+  const copies = await tombstoneCopies(deps, routed);
   const appends = broker.openAppends();
   const places: MessagePosition[] = new Array(messages.length);
   let stored = 0;
@@ -92,7 +92,7 @@ export async function appendMessages(
     const producer = idempotencyKey === undefined
       ? undefined
       : producerOf(idempotencyKey, batch.map(({ message }) => message));
-    const firstOffset = await appendBatch(parts, { appends, partition, producer, writer });
+    const firstOffset = await appendBatch(deps, { appends, partition, producer, writer });
     stored += batch.length;
     for (const { index, message } of batch) {
       places[index] = {
@@ -103,7 +103,7 @@ export async function appendMessages(
   }));
   const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
-  if (copies.length > 0) await appendCopies(parts, { appends, copies, timestampMs });
+  if (copies.length > 0) await appendCopies(deps, { appends, copies, timestampMs });
   return places;
 }
 
@@ -122,7 +122,7 @@ export function validateHeaders(
  * Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its batches would differ.
  */
 async function appendCopies(
-  parts: AppendParts,
+  deps: AppendDeps,
   { appends, copies, timestampMs }: {
     appends: OrderedAppends;
     copies: readonly TombstoneCopy[];
@@ -133,7 +133,7 @@ async function appendCopies(
   await Promise.all([...batches].map(([partition, batch]) => {
     const writer = new BatchWriter();
     for (const [offset, copy] of batch.entries()) writer.add({ ...copy, offset, timestampMs });
-    return appendBatch(parts, { appends, partition, writer });
+    return appendBatch(deps, { appends, partition, writer });
   })).catch((cause) => {
     const detail = "the messages were stored, but a deleted key may still have a value in " +
       `another partition (${problemOf(cause).detail}): retry the delete`;
@@ -168,7 +168,7 @@ function errorOf(
 
 /** Appends each line of a stream as a message. @throws {HttpError} with the number of lines that were stored. */
 export async function appendLines(
-  parts: AppendParts,
+  deps: AppendDeps,
   topic: string,
   { lines, onStored, partition: index }: {
     lines: AsyncIterable<Uint8Array>;
@@ -177,22 +177,22 @@ export async function appendLines(
     partition: number | undefined;
   },
 ): Promise<LinesPosition> {
-  const partition = await partitionFor(parts, topic, { key: null, partition: index });
-  const { settings = {} } = await parts.broker.describeTopic(topic) ?? {};
+  const partition = await partitionFor(deps, topic, { key: null, partition: index });
+  const { settings = {} } = await deps.broker.describeTopic(topic) ?? {};
   const batchBytesMax = Math.min(
     explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings) ?? Infinity,
-    parts.maxFrameBytes - BATCH_HEAD_BYTES,
+    deps.maxFrameBytes - BATCH_HEAD_BYTES,
   );
-  const appender = new LineAppender(parts, { batchBytesMax, onStored, partition });
+  const appender = new LineAppender(deps, { batchBytesMax, onStored, partition });
   try {
-    for await (const line of readLines(lines, { lengthBytesMax: parts.maxFrameBytes })) {
+    for await (const line of readLines(lines, { lengthBytesMax: deps.maxFrameBytes })) {
       await appender.add(line);
     }
     await appender.end();
   } catch (error) {
     await appender.end().catch(() => {});
     const cause = error instanceof RangeError
-      ? new TooLargeError(`a line exceeds ${parts.maxFrameBytes} bytes`)
+      ? new TooLargeError(`a line exceeds ${deps.maxFrameBytes} bytes`)
       : error;
     const { position: { count }, storedAfterFailure } = appender;
     const more = storedAfterFailure === 0 ? "" : `, and ${storedAfterFailure} after it`;
@@ -203,7 +203,7 @@ export async function appendLines(
 
 /** Accumulates the lines of one stream into batches and pipelines their appends. */
 class LineAppender {
-  readonly #parts: AppendParts;
+  readonly #deps: AppendDeps;
   readonly #partition: string;
   readonly #batchBytesMax: number;
   readonly #onStored: (bytes: number) => void;
@@ -221,7 +221,7 @@ class LineAppender {
   storedAfterFailure = 0;
 
   constructor(
-    parts: AppendParts,
+    deps: AppendDeps,
     { batchBytesMax, onStored, partition }: {
       /** Maximum batch size. Only a single oversized line can exceed it, and its batch is then rejected. */
       batchBytesMax: number;
@@ -229,18 +229,18 @@ class LineAppender {
       partition: string;
     },
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#partition = partition;
     this.#batchBytesMax = batchBytesMax;
     this.#onStored = onStored;
-    this.#appends = parts.broker.openAppends();
+    this.#appends = deps.broker.openAppends();
   }
 
   async add(line: Uint8Array): Promise<void> {
     const withLine = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
     if (this.#lines > 0 && withLine > this.#batchBytesMax) await this.#sendInOrder();
     if (this.#failure !== null) throw this.#failure.error;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     // Lines that arrived in the same read are added before this callback runs.
     if (this.#lines === 0) clock.soon(() => this.#send());
     const position = { offset: this.#lines++, timestampMs: Math.round(clock.wallMs()) };
@@ -269,7 +269,7 @@ class LineAppender {
     this.#writer = new BatchWriter();
     this.#lines = this.#bytes = 0;
     const batch = { appends: this.#appends, partition: this.#partition, writer };
-    const sent = appendBatch(this.#parts, batch);
+    const sent = appendBatch(this.#deps, batch);
     sent.catch(() => {}); // handled below, in order
     const counted = this.#counted = this.#counted.then(() => sent).then((offset) => {
       if (this.#failure !== null) {
@@ -294,7 +294,7 @@ class LineAppender {
 
 /** Returns the offset of the first message. */
 async function appendBatch(
-  parts: AppendParts,
+  deps: AppendDeps,
   { appends, partition, producer, writer }: {
     appends: OrderedAppends;
     partition: string;
@@ -302,7 +302,7 @@ async function appendBatch(
     writer: BatchWriter;
   },
 ): Promise<number> {
-  const batch = encodeHttpBatch(parts, writer, producer);
+  const batch = encodeHttpBatch(deps, writer, producer);
   try {
     return await appends.append(partition, batch);
   } catch (error) {
@@ -313,11 +313,11 @@ async function appendBatch(
 
 /** Encodes a batch. @throws {TooLargeError} if it exceeds the frame limit. */
 export function encodeHttpBatch(
-  parts: AppendParts,
+  deps: AppendDeps,
   writer: BatchWriter,
   producer: BatchProducer | undefined,
 ): Uint8Array {
-  return mustFit(writer.finish({ leaderEpoch: 0, crc32c: parts.crc32c, producer }), parts);
+  return mustFit(writer.finish({ leaderEpoch: 0, crc32c: deps.crc32c, producer }), deps);
 }
 
 /** Returns the batch. @throws {TooLargeError} if it exceeds the frame limit. */
@@ -340,7 +340,7 @@ export function keyReusedError(): HttpError {
 
 /** Chooses the partition for a message. Creates the topic if auto-creation is enabled. */
 export async function partitionFor(
-  { broker, connection }: AppendParts,
+  { broker, connection }: AppendDeps,
   topic: string,
   { key, partition }: { key: Uint8Array | null; partition: number | undefined },
 ): Promise<string> {

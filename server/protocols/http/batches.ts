@@ -19,7 +19,7 @@ import {
 import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../features/queues/mod.ts";
 import { mustFit, validateHeaders } from "./appends.ts";
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import { ReadReservation } from "./read_reservation.ts";
 import { BYTES_TYPE } from "./request_body.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route } from "./routes.ts";
@@ -62,17 +62,17 @@ export const BATCH_ROUTES: readonly Route[] = [
     query: z.object({ partition: integer(0, PARTITION_MAX) }),
     body: { content: BINARY_CONTENT },
     response: jsonOf(MessagePosition, "The partition and base offset"),
-  }, async ({ broker, context, params: { topic }, parts, query: { partition }, session }) => {
+  }, async ({ broker, context, params: { topic }, deps, query: { partition }, session }) => {
     const choice = { key: null, connection: 0 };
     // ⛔ This call checks the ACL first, so that an unauthorized client cannot make the node parse megabytes of headers.
     const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
     // Wait for the metadata of a topic that another node just created. The append validates against local settings.
     if (!broker.partitions.isKnown(name)) await broker.firstOffset(name);
-    const batch = mustFit(new Uint8Array(await context.req.arrayBuffer()), parts);
-    const { codec } = checkProducedBatch(batch, parts.crc32c);
+    const batch = mustFit(new Uint8Array(await context.req.arrayBuffer()), deps);
+    const { codec } = checkProducedBatch(batch, deps.crc32c);
     if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {
-      await parts.decompression.next();
-      checkHeaders(batch, { ...parts, dateMs: session.client.clock.wallMs() });
+      await deps.decompression.next();
+      checkHeaders(batch, { ...deps, dateMs: session.client.clock.wallMs() });
     }
     return { partition, offset: await broker.openAppends().append(name, batch) };
   }),
@@ -101,7 +101,7 @@ export const BATCH_ROUTES: readonly Route[] = [
         "walrus-partition-count": count,
       }),
     },
-  }, async ({ broker, closed, context, params: { topic }, parts, query, session }) => {
+  }, async ({ broker, closed, context, params: { topic }, deps, query, session }) => {
     const { client } = session, { budgets, clock } = client;
     const ends = [session.finishing, closed];
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
@@ -110,7 +110,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     const reservation = new ReadReservation(client, closed);
     const poll = async () => {
       const maxBytes = reservation.reserve(query.maxBytes);
-      const found = await readBatches(broker, { ...parts, maxBytes, offset, partition, topicId });
+      const found = await readBatches(broker, { ...deps, maxBytes, offset, partition, topicId });
       reservation.shrink(found.bytes.length);
       // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of the same name.
       ({ topicId } = found);
@@ -136,7 +136,7 @@ export const BATCH_ROUTES: readonly Route[] = [
 /** @throws {HttpError} if a queue control header is invalid. */
 function checkHeaders(
   batch: Uint8Array,
-  { dateMs, decompression }: Pick<HttpParts, "decompression"> & { dateMs: number },
+  { dateMs, decompression }: Pick<HttpDeps, "decompression"> & { dateMs: number },
 ): void {
   const reader = new BatchReader(batch), startMs = decompression.nowMs();
   try {

@@ -34,14 +34,14 @@ export class ConnectionStream extends Duplex {
   readonly remoteAddress: string;
   readonly #connection: ClientConnection;
   readonly #guard: ConnectionGuard;
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   #readBytes = READ_BYTES_MIN;
 
   constructor({ budgets, connection, guard }: AcceptedClient) {
     super({ allowHalfOpen: true, highWaterMark: READ_BYTES_MAX });
     this.#connection = connection;
     this.#guard = guard;
-    this.#turns = budgets.turns;
+    this.#scheduler = budgets.scheduler;
     this.remoteAddress = hostOf(connection);
   }
 
@@ -56,8 +56,8 @@ export class ConnectionStream extends Duplex {
     const into = new Uint8Array(this.#readBytes);
     this.#connection.read(into).then(async (count) => {
       // One read can contain many requests, so yield if this turn's time is used up.
-      if (this.#turns.isTimeUp) {
-        await this.#turns.next((count ?? 0) < READ_BYTES_MIN ? "short" : "request");
+      if (this.#scheduler.isTimeUp) {
+        await this.#scheduler.next((count ?? 0) < READ_BYTES_MIN ? "short" : "request");
       }
       this.isReading = false;
       this.reads++;

@@ -29,7 +29,7 @@ export class FilterScan {
   /** Whether the read should stop and return the messages found so far. */
   isOver = false;
   readonly #filter: MessageFilter;
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   readonly #decompression: DecompressionBudget;
   #startMs: number | null = null;
   #uncheckedBytes = 0;
@@ -37,10 +37,10 @@ export class FilterScan {
 
   constructor(
     filter: MessageFilter,
-    { turns, decompression }: { turns: Scheduler; decompression: DecompressionBudget },
+    { scheduler, decompression }: { scheduler: Scheduler; decompression: DecompressionBudget },
   ) {
     this.#filter = filter;
-    this.#turns = turns;
+    this.#scheduler = scheduler;
     this.#decompression = decompression;
   }
 
@@ -72,13 +72,13 @@ export class FilterScan {
   }
 
   async #inTurns(steps: ReturnType<MessageFilter>): Promise<boolean> {
-    const turns = this.#turns;
+    const scheduler = this.#scheduler;
     this.isOver = true;
     for (;;) {
-      if (turns.isTimeUp || turns.isSpent("request")) await turns.next("request");
+      if (scheduler.isTimeUp || scheduler.isSpent("request")) await scheduler.next("request");
       const step = steps.next();
       if (step.done) return step.value;
-      turns.spend("request", STEP_MS_MIN);
+      scheduler.spend("request", STEP_MS_MIN);
     }
   }
 }

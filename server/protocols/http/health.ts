@@ -4,11 +4,11 @@
  * @module
  */
 
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import { type App, newApp } from "./routes.ts";
 
 /** Creates the health routes. They are not part of the API, so the OpenAPI document omits them. */
-export function healthRoutes({ reports }: HttpParts): App {
+export function healthRoutes({ reports }: HttpDeps): App {
   const app = newApp();
   app.get("/live", (context) => context.text("live\n"));
   app.get("/ready", (context) => {

@@ -14,7 +14,7 @@ import { BYTES_TYPE, JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./r
 import type { ConnectionStream } from "./connection_stream.ts";
 import type { HttpSession, SessionServer } from "./http_session.ts";
 import { LargeValues } from "./large_values.ts";
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import type { App } from "./routes.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
@@ -32,7 +32,7 @@ export class HttpServer implements SessionServer {
   readonly #app: App;
   readonly #bodyBytesMax: number;
 
-  constructor(parts: HttpParts) {
+  constructor(parts: HttpDeps) {
     this.#app = makeApp(parts);
     this.#bodyBytesMax = parts.maxFrameBytes;
     this.#server = new Server({ maxHeaderSize: HEAD_BYTES_MAX });
@@ -100,7 +100,7 @@ export class HttpServer implements SessionServer {
       body.abort();
     }));
     const request = requestOf(incoming, { body: body.stream, signal: ended.signal });
-    const largeValues = new LargeValues(session.client.budgets.turns, ended.signal);
+    const largeValues = new LargeValues(session.client.budgets.scheduler, ended.signal);
     let handled: Response;
     try {
       handled = request instanceof HttpError

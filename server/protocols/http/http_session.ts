@@ -168,9 +168,9 @@ export class HttpSession implements Session {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#responded = promise;
     await before;
-    const { turns } = this.client.budgets;
+    const { scheduler } = this.client.budgets;
     // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
-    if (!this.stream.destroyed && turns.isTimeUp) await turns.nextAfter(this.#open.size);
+    if (!this.stream.destroyed && scheduler.isTimeUp) await scheduler.nextAfter(this.#open.size);
     try {
       if (!this.stream.destroyed) await respond().then(() => closed);
     } finally {

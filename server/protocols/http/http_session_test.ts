@@ -272,7 +272,7 @@ Deno.test("HttpSession accounts for queued requests and drops them cheaply on di
   await until(() => requests.every(({ destroyed }) => destroyed));
   assert.ok(requests.every(({ errored }) => errored === null), "none has an error with a trace");
   let turns = 0;
-  Object.defineProperties(client.clock.turns, {
+  Object.defineProperties(client.clock.scheduler, {
     isTimeUp: { value: true },
     nextAfter: { value: () => Promise.resolve(void turns++) },
   });

@@ -39,15 +39,15 @@ const ESCAPED_LENGTHS = Uint8Array.from(ESCAPED, ({ length }) => length);
 
 /** Holds the large values of one response until `HttpServer` expands their placeholders. */
 export class LargeValues {
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   readonly #closed: AbortSignal;
   /** Values by placeholder number. */
   readonly #values: Map<number, Uint8Array<ArrayBuffer>> = new Map();
   #added = 0;
 
   /** @param closed Aborts when the client disconnects. Encoding then stops, because the reservation is released. */
-  constructor(turns: Scheduler, closed: AbortSignal) {
-    this.#turns = turns;
+  constructor(scheduler: Scheduler, closed: AbortSignal) {
+    this.#scheduler = scheduler;
     this.#closed = closed;
   }
 
@@ -107,9 +107,9 @@ export class LargeValues {
   }
 
   async #beginStep(): Promise<void> {
-    const turns = this.#turns;
-    if (turns.isTimeUp || turns.isSpent("encode")) await turns.next("encode");
-    turns.spend("encode", STEP_MS_MIN);
+    const scheduler = this.#scheduler;
+    if (scheduler.isTimeUp || scheduler.isSpent("encode")) await scheduler.next("encode");
+    scheduler.spend("encode", STEP_MS_MIN);
   }
 }
 

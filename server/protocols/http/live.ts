@@ -25,7 +25,7 @@ const STALLED_WRITE_MS = 250;
 const ENCODER = new TextEncoder();
 
 /** Dependencies and parameters of a live stream. */
-export interface LiveParts {
+export interface LiveDeps {
   readonly broker: Pick<Broker, "describeTopic" | "growth">;
   readonly clock: Clock;
   readonly reader: Pick<MergedReader, "dropReadAhead" | "next" | "places">;
@@ -39,12 +39,12 @@ export interface LiveParts {
 }
 
 /** Returns the response body. */
-export function liveEvents(parts: LiveParts): ReadableStream<Uint8Array> {
+export function liveEvents(parts: LiveDeps): ReadableStream<Uint8Array> {
   return ReadableStream.from(eventsOf(parts));
 }
 
 async function* eventsOf(
-  { broker, clock, ended, isAllPartitions, onIdle, reader, topic }: LiveParts,
+  { broker, clock, ended, isAllPartitions, onIdle, reader, topic }: LiveDeps,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const idLine = () =>
     `id: ${formatPageCursor({ isAllPartitions, places: reader.places }, topic.topicId)}\n`;

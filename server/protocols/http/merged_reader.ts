@@ -38,7 +38,7 @@ export interface ReaderOptions {
   readonly isBackward: boolean;
   /** `null` matches all messages. */
   readonly filter: MessageFilter | null;
-  readonly turns: Scheduler;
+  readonly scheduler: Scheduler;
   readonly decompression: DecompressionBudget;
   /** Returns the current read-ahead limit, in bytes. Called only while reading. Default: {@link READ_BYTES_MAX}. */
   readonly aheadBytesMax?: () => number;
@@ -183,11 +183,11 @@ class PartitionSource {
 
   /** Reads more messages. Returns false if there are none. */
   async fill(): Promise<boolean> {
-    const { filter, isBackward, turns } = this.#options;
+    const { filter, isBackward, scheduler } = this.#options;
     const countMax = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
     for (let reads = 1;; reads++) {
       const count = reads === 1 ? Math.min(this.#chunkMessages, countMax) : FILTERED_CHUNK_MESSAGES;
-      if (turns.isTimeUp) await turns.nextAfter(++this.#steps.count);
+      if (scheduler.isTimeUp) await scheduler.nextAfter(++this.#steps.count);
       const before = this.position;
       if (isBackward) await this.#readBefore(count);
       else await this.#readAfter(count);
@@ -227,7 +227,9 @@ class PartitionSource {
       });
       if (at === start) before = Math.max(first, gapStart ?? start);
       allBytes += bytes;
-      if (this.#options.turns.isTimeUp) await this.#options.turns.nextAfter(++this.#steps.count);
+      if (this.#options.scheduler.isTimeUp) {
+        await this.#options.scheduler.nextAfter(++this.#steps.count);
+      }
       // Fail instead of silently skipping messages.
       if (end === at && at < stable) {
         throw new UnavailableError(`failed to read ${this.#name} at offset ${at}`);

@@ -46,7 +46,7 @@ async function readAll(
   { filter = null, isBackward = false, places }: ReadOptions,
 ): Promise<string[]> {
   const clock = new RealClock();
-  const { turns } = testBudgets(clock);
+  const { scheduler } = testBudgets(clock);
   // This limit is so small that only one batch is buffered at a time.
   const decompression = new TightDecompression(clock, 1);
   const reader = new MergedReader({
@@ -54,7 +54,7 @@ async function readAll(
     places,
     isBackward,
     filter,
-    turns,
+    scheduler,
     topic: { name: "logs", topicId },
     decompression,
   });
@@ -82,14 +82,14 @@ Deno.test("MergedReader returns control to its caller during a long run of abort
     offsets: () => assert.fail("it reads forwards"),
   };
   const clock = new RealClock();
-  const { turns } = testBudgets(clock);
+  const { scheduler } = testBudgets(clock);
   const reader = new MergedReader({
     broker,
     topic: { name: "t", topicId: "" },
     places: new Map([[0, 0]]),
     isBackward: false,
     filter: null,
-    turns,
+    scheduler,
     decompression: new DecompressionBudget(clock),
   });
   assert.equal((await reader.next())!.found, null);
@@ -172,13 +172,13 @@ Deno.test("MergedReader decodes only a few large messages at a time, regardless 
   // This batch is read as a unit, like a compressed one.
   await broker.openAppends().append("logs", batch);
   const clock = new RealClock();
-  const { turns } = testBudgets(clock);
+  const { scheduler } = testBudgets(clock);
   for (const isBackward of [false, true]) {
     let reads = 0;
     const reader = new MergedReader({
       broker,
       isBackward,
-      turns,
+      scheduler,
       topic: { name: "logs", topicId },
       places: new Map([[0, isBackward ? messages.length : 0]]),
       *filter() {
@@ -203,12 +203,12 @@ Deno.test("MergedReader reports unreadable messages at their offsets", async () 
     return found;
   };
   const clock = new RealClock();
-  const { turns } = testBudgets(clock);
+  const { scheduler } = testBudgets(clock);
   const placesOf = async (isBackward: boolean) => {
     const reader = new MergedReader({
       broker,
       isBackward,
-      turns,
+      scheduler,
       topic: { name: "logs", topicId },
       filter: null,
       places: new Map([[0, isBackward ? 6 : 0]]),
@@ -228,11 +228,11 @@ Deno.test("MergedReader reports unreadable messages at their offsets", async () 
 Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messages", async () => {
   const { broker, topicId } = await topicOf([[[1, 3, 5], [7]], [[2, 4], [6]]]);
   const clock = new RealClock();
-  const { turns } = testBudgets(clock);
+  const { scheduler } = testBudgets(clock);
   const reader = new MergedReader({
     broker,
     isBackward: false,
-    turns,
+    scheduler,
     topic: { name: "logs", topicId },
     filter: null,
     places: new Map([[0, 0], [1, 0]]),

@@ -9,7 +9,7 @@ import type { TopicDescription } from "../../broker/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { AcceptedClient, BufferBudget } from "../mod.ts";
-import { appendLines, appendMessages, appendPartsOf } from "./appends.ts";
+import { appendDepsOf, appendLines, appendMessages } from "./appends.ts";
 import { liveEvents } from "./live.ts";
 import { MergedReader } from "./merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "./message_filter.ts";
@@ -187,7 +187,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const clientKey = call.headers["idempotency-key"];
     const idempotencyKey = clientKey && `${access.keyScope}\n${clientKey}`;
     const type = mediaTypeOf(req.header("content-type"));
-    const parts = appendPartsOf(call);
+    const deps = appendDepsOf(call);
     if (type === LINES_TYPE) {
       if (idempotencyKey !== undefined || key !== undefined) {
         const detail = "a line stream cannot have a key or an Idempotency-Key: send a JSON array";
@@ -195,17 +195,17 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       }
       const lines = req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
       const onStored = (bytes: number) => void (session.bodyBytes -= bytes);
-      return await appendLines(parts, topic, { lines, onStored, partition });
+      return await appendLines(deps, topic, { lines, onStored, partition });
     }
     if (type !== JSON_TYPE) {
       const value = new Uint8Array(await req.arrayBuffer());
       const messages = [{ partition, key: bytesOf(key ?? null), value, headers: [] }];
-      return (await appendMessages(parts, topic, { idempotencyKey, messages }))[0]!;
+      return (await appendMessages(deps, topic, { idempotencyKey, messages }))[0]!;
     }
     // Validated by the JSON schema in `body`.
     const body = call.json as NewMessage | NewMessage[];
     const messages = [body].flat().map((message) => messageOf({ key, partition, ...message }));
-    const places = await appendMessages(parts, topic, { idempotencyKey, messages });
+    const places = await appendMessages(deps, topic, { idempotencyKey, messages });
     return Array.isArray(body) ? places : places[0]!;
   }),
 ];
@@ -221,7 +221,7 @@ interface Reading {
 }
 
 async function beginReading(
-  { broker, largeValues, params, parts, session }: RouteCall & { params: { topic: string } },
+  { broker, largeValues, params, deps, session }: RouteCall & { params: { topic: string } },
   { aheadBytesMax, isBackward, query }: {
     aheadBytesMax: () => number;
     isBackward: boolean;
@@ -237,8 +237,8 @@ async function beginReading(
     places: selection.places,
     topic,
     filter,
-    turns: session.client.budgets.turns,
-    decompression: parts.decompression,
+    scheduler: session.client.budgets.scheduler,
+    decompression: deps.decompression,
     largeValues,
     aheadBytesMax,
   });

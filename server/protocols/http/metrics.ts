@@ -13,7 +13,7 @@ import {
   PROMETHEUS_FORMAT,
 } from "../../metrics/mod.ts";
 import { SharedReports } from "../../reports/mod.ts";
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import { type App, type AppEnv, contentOf, newApp, PROBLEMS } from "./routes.ts";
 
 /** Metric values by name. A metric with labels is a list of samples. */
@@ -24,7 +24,7 @@ export const MetricValues = z.record(
 export type MetricValues = z.infer<typeof MetricValues>;
 
 /** Creates the metric routes. `/metrics` is not part of the API, so the OpenAPI document omits it. */
-export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
+export function metricRoutes({ hasPublicMetrics, reports }: HttpDeps): App {
   const app = newApp();
   const serve = (format: MetricFormat, { isPublic }: { isPublic: boolean }) => {
     let texts: SharedReports | undefined;
@@ -34,7 +34,8 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
       // The output is large with many partitions, so format one at a time and share it among concurrent scrapers.
       const text = await (texts ??= new SharedReports(clock)).request(
         broker,
-        async () => await formatMetrics(await broker.metrics(), { format, turns: clock.turns }),
+        async () =>
+          await formatMetrics(await broker.metrics(), { format, scheduler: clock.scheduler }),
       );
       return context.body(text, 200, { "content-type": format.contentType });
     };

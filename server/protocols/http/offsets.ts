@@ -59,7 +59,7 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   response: jsonOf(TopicOffsets, "The offsets"),
 }, async ({ broker, params: { topic }, query: { group, partition }, session }) => {
   const names = await broker.partitions.allOf(partitionIn(topic, partition));
-  const ranges = await findRanges(broker, names, session.client.budgets.turns);
+  const ranges = await findRanges(broker, names, session.client.budgets.scheduler);
   // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or commit fails.
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
   const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
@@ -104,7 +104,7 @@ export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offset
  * Looks up the offsets of partitions, yielding between groups of them. The groups run concurrently, so an unavailable
  * leader costs one timeout instead of one per group.
  */
-async function findRanges(broker: Broker, names: readonly string[], turns: Scheduler) {
+async function findRanges(broker: Broker, names: readonly string[], scheduler: Scheduler) {
   const findRange = (name: string) =>
     broker.offsets(name).catch(async (error) => {
       if (errorCodeOf(error) !== "unavailable") throw error;
@@ -112,7 +112,7 @@ async function findRanges(broker: Broker, names: readonly string[], turns: Sched
     });
   const groups = [];
   for (let start = 0; start < names.length; start += LOOKUPS_PER_TURN) {
-    if (start > 0) await turns.next("request");
+    if (start > 0) await scheduler.next("request");
     const group = Promise.all(names.slice(start, start + LOOKUPS_PER_TURN).map(findRange));
     group.catch(() => {}); // prevents an unhandled rejection before the group is awaited
     groups.push(group);

@@ -13,7 +13,7 @@ import { HttpSession } from "./http_session.ts";
 import type { NodeNames } from "./request_guard.ts";
 
 /** Dependencies of HTTP sessions. */
-export interface HttpParts {
+export interface HttpDeps {
   readonly crc32c: Crc32c;
   /** Maximum size of a request with messages, in bytes. */
   readonly maxFrameBytes: number;
@@ -30,16 +30,16 @@ export interface HttpParts {
 }
 
 /** Returns a factory that creates a session for each client. */
-export function openHttp(parts: HttpParts): OpenSession {
+export function openHttp(deps: HttpDeps): OpenSession {
   let server: ReturnType<typeof load> | null = null;
   let sessions = 0;
   return (client) => {
-    return new HttpSession(client, { load: () => server ??= load(parts), number: sessions++ });
+    return new HttpSession(client, { load: () => server ??= load(deps), number: sessions++ });
   };
 }
 
 /** Loads the HTTP server lazily, because its libraries cost 20 MB and 100 ms. */
-async function load(parts: HttpParts) {
+async function load(deps: HttpDeps) {
   const { HttpServer } = await import("./http_server.ts");
-  return new HttpServer(parts);
+  return new HttpServer(deps);
 }

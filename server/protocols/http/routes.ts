@@ -11,7 +11,7 @@ import type { Access } from "../../auth/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import { invalidRequest, Problem, PROBLEM_TYPE, problemResponse } from "./problems.ts";
 import { BYTES_TYPE } from "./request_body.ts";
 
@@ -28,7 +28,7 @@ export type App = OpenAPIHono<AppEnv>;
 /** The context of one request, which a handler receives along with the validated input. */
 export interface RouteCall {
   readonly context: Context<AppEnv>;
-  readonly parts: HttpParts;
+  readonly deps: HttpDeps;
   readonly session: HttpSession;
   readonly largeValues: LargeValueSink;
   readonly access: Access;
@@ -64,7 +64,7 @@ type ResultOf<Spec> = Spec extends JsonContent<infer Schema> ? z.output<Schema>
   : Response;
 
 /** Registers a route in the application. `tag` is its section in the OpenAPI document. */
-export type Route = (app: App, options: { parts: HttpParts; tag: string }) => void;
+export type Route = (app: App, options: { deps: HttpDeps; tag: string }) => void;
 
 /** Defines a route. `endpoint` is the method and the path, such as `GET /v1/topics/{topic}`. */
 export function route<Spec extends RouteSpec>(
@@ -85,9 +85,9 @@ export function route<Spec extends RouteSpec>(
     request: { ...request, ...body && { body } },
     responses: { [status]: response, ...PROBLEMS },
   };
-  return (app, { parts, tag }) =>
+  return (app, { deps, tag }) =>
     app.openapi<RouteConfig>({ tags: [tag], ...config }, async (context: Context<AppEnv>) => {
-      const result = await handle(callOf(context, parts) as RouteCall & InputOf<Spec>);
+      const result = await handle(callOf(context, deps) as RouteCall & InputOf<Spec>);
       if (status === 204) return context.body(null, status);
       return result instanceof Response ? result : context.json(result, status);
     });
@@ -95,12 +95,12 @@ export function route<Spec extends RouteSpec>(
 
 function callOf(
   context: Context<AppEnv, string, UntypedInput>,
-  parts: HttpParts,
+  deps: HttpDeps,
 ): RouteCall & InputOf<RouteSpec> {
   const { env: { largeValues, session }, req } = context, access = context.get("access");
   return {
     context,
-    parts,
+    deps,
     session,
     largeValues,
     access,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { z } from "@hono/zod-openapi";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { testAccess } from "../../../tests/helpers/protocols/mod.ts";
-import type { HttpParts } from "./open_http.ts";
+import type { HttpDeps } from "./open_http.ts";
 import { newApp, noContent, route } from "./routes.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { AppendQuery } from "./messages.ts";
@@ -20,7 +20,7 @@ async function detailOf(query: string, body: unknown): Promise<string> {
     json: z.union([NewMessage, z.array(NewMessage)]),
     response: noContent("The request is valid"),
   }, () => {});
-  register(app, { parts: fake<HttpParts>({}), tag: "Test" });
+  register(app, { deps: fake<HttpDeps>({}), tag: "Test" });
   const headers = { "Content-Type": "application/json" };
   const response = await app.request(`/${query}`, {
     method: "POST",

@@ -50,9 +50,9 @@ export const SESSION_ROUTES: readonly Route[] = [
     description: "For browsers. Other clients send `Authorization: Basic` with each request.",
     json: Login,
     response: jsonOf(Session, "The logged-in user and its ACLs"),
-  }, async ({ context, json, parts, session }) => {
+  }, async ({ context, json, deps, session }) => {
     // Behind a TLS-terminating proxy, only `Origin` shows that the browser uses HTTPS.
-    const isSecure = parts.isEncrypted || /^https:/.test(context.req.header("origin") ?? "");
+    const isSecure = deps.isEncrypted || /^https:/.test(context.req.header("origin") ?? "");
     const { access, cookie } = await logIn(context.req.raw, { session, isSecure, ...json });
     context.header("set-cookie", cookie);
     return sessionOf(access);

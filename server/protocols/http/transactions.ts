@@ -11,8 +11,8 @@ import type { TransactionsReport } from "../../common/mod.ts";
 import { BatchWriter } from "../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import {
-  type AppendParts,
-  appendPartsOf,
+  type AppendDeps,
+  appendDepsOf,
   encodeHttpBatch,
   keyReusedError,
   partitionFor,
@@ -110,7 +110,7 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
     }),
     json: NewTransaction,
     response: jsonOf(CommittedTransaction, "The transaction was committed"),
-  }, (call) => commit(appendPartsOf(call), call.json, call.headers["idempotency-key"] ?? null)),
+  }, (call) => commit(appendDepsOf(call), call.json, call.headers["idempotency-key"] ?? null)),
 
   route("GET /v1/transactions", {
     summary: "List open transactions",
@@ -156,7 +156,7 @@ type Result = [
 ];
 
 async function commit(
-  parts: AppendParts,
+  deps: AppendDeps,
   request: z.output<typeof NewTransaction>,
   key: string | null,
 ): Promise<CommittedTransaction> {
@@ -164,12 +164,12 @@ async function commit(
   const digest = key === null
     ? ""
     : createHash("sha256").update(JSON.stringify(request)).digest("base64");
-  const batches = [...await batchesOf(parts, messages)];
-  const result = await parts.broker.commitTransaction({
+  const batches = [...await batchesOf(deps, messages)];
+  const result = await deps.broker.commitTransaction({
     key,
     batches: batches.map(([partition, { writer }]) => ({
       partition,
-      pack: (producer) => encodeHttpBatch(parts, writer, producer),
+      pack: (producer) => encodeHttpBatch(deps, writer, producer),
     })),
     group: group === undefined ? null : {
       name: group.name,
@@ -206,10 +206,10 @@ interface PartitionBatch {
 
 /** Groups the messages into one batch per partition. */
 async function batchesOf(
-  parts: AppendParts,
+  deps: AppendDeps,
   messages: z.output<typeof NewTransaction>["messages"],
 ): Promise<Map<string, PartitionBatch>> {
-  const nowMs = Math.round(parts.clock.wallMs());
+  const nowMs = Math.round(deps.clock.wallMs());
   const batches = new Map<string, PartitionBatch>();
   const batchOf = (name: string, first: number) => {
     const batch = batches.get(name) ?? { writer: new BatchWriter(), first, count: 0, copies: 0 };
@@ -222,13 +222,13 @@ async function batchesOf(
     validateHeaders(headers, { dateMs: nowMs, index });
     // Skip repeated lookups, whose cost is linear in the topic's partition count.
     const named = partition === undefined ? "" : partitionName(topic, partition);
-    const name = batches.has(named) ? named : await partitionFor(parts, topic, { key, partition });
+    const name = batches.has(named) ? named : await partitionFor(deps, topic, { key, partition });
     const batch = batchOf(name, index);
     const timestampMs = time === undefined ? nowMs : Date.parse(time);
     batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }
-  for (const copy of await tombstoneCopies(parts, routed)) {
+  for (const copy of await tombstoneCopies(deps, routed)) {
     const batch = batchOf(copy.partition, -1);
     batch.writer.add({ ...copy, offset: batch.count + batch.copies++, timestampMs: nowMs });
   }

@@ -24,7 +24,7 @@ import {
   RetainedBuffer,
   type Session,
 } from "../mod.ts";
-import type { Call, Handler, KafkaParts } from "./apis/api.ts";
+import type { Call, Handler, KafkaDeps } from "./apis/api.ts";
 import { PartitionNames } from "./apis/names.ts";
 import {
   acksZeroError,
@@ -52,7 +52,7 @@ import {
 import { shortenProduce } from "./oversized_produce.ts";
 import { apiOf, estimateOf } from "./request_memory.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
-import { SingleProduce, type SingleProduceParts, SingleProduceReader } from "./single_produce.ts";
+import { SingleProduce, type SingleProduceDeps, SingleProduceReader } from "./single_produce.ts";
 
 /** Maximum number of in-flight Produce requests per connection. */
 const IN_FLIGHT_MAX = 256;
@@ -86,7 +86,7 @@ export class KafkaSession implements Session {
   /** Kafka clients don't understand Walrus's `unavailable` error. They switch nodes when the connection is closed. */
   readonly disconnectsByItself = false;
   readonly #client: AcceptedClient;
-  readonly #parts: KafkaParts;
+  readonly #deps: KafkaDeps;
   readonly #retained: RetainedBuffer;
   readonly #admission: Admission;
   readonly #reader: FrameReader;
@@ -97,7 +97,7 @@ export class KafkaSession implements Session {
   /** The part of the handler context that is the same for all requests. */
   readonly #shared: Omit<Call, "broker" | "client" | "mustLogIn" | "onSent" | "version">;
   readonly #single = new SingleProduceReader();
-  readonly #singleParts: SingleProduceParts;
+  readonly #singleParts: SingleProduceDeps;
   /** Number of Produce requests in flight. */
   #inFlight = 0;
   #inFlightBytes = 0;
@@ -127,16 +127,16 @@ export class KafkaSession implements Session {
 
   constructor(
     client: AcceptedClient,
-    parts: KafkaParts,
+    deps: KafkaDeps,
     allSessions: NodeShareSessions = new Map(),
   ) {
     this.#client = client;
-    this.#parts = parts;
+    this.#deps = deps;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
     const { large } = this.#admission = new Admission(client, { decompresses: false });
     this.#largeRequest = new LargeRequest(client);
     this.#reader = new FrameReader({
-      maxFrameBytes: parts.maxFrameBytes,
+      maxFrameBytes: deps.maxFrameBytes,
       isBigEndian: true,
       mayRetain: (bytes) => retained.mayRetain(bytes),
     });
@@ -146,7 +146,7 @@ export class KafkaSession implements Session {
     const { budgets, clock, listener } = client;
     const delayMs = (responseBytes: number) => client.connection.delayMs(responseBytes);
     this.#shared = {
-      parts,
+      deps,
       login,
       listener,
       clock,
@@ -172,7 +172,7 @@ export class KafkaSession implements Session {
       wait: (dataWait) => this.#waitFor(dataWait),
     };
     this.#singleParts = {
-      ...parts,
+      ...deps,
       names: new PartitionNames(),
       delayMs,
       encode: (header, response) => runSync(this.#encode(header, response)),
@@ -293,7 +293,7 @@ export class KafkaSession implements Session {
 
   /** The read loop. Starts all buffered requests before the next read, and awaits only when necessary. */
   async #serveReads(): Promise<void> {
-    const { turns } = this.#client.budgets;
+    const { scheduler } = this.#client.budgets;
     for (let status: FrameStatus = "more"; !this.#isFinishing;) {
       const reserving = this.#largeRequest.begin(
         this.#reader.pendingBytes,
@@ -317,12 +317,12 @@ export class KafkaSession implements Session {
           this.#limitFrames();
           this.#largeRequest.arrived()?.();
         }
-        if (this.#reader.isMidFrame && turns.isTimeUp) await turns.next("request");
+        if (this.#reader.isMidFrame && scheduler.isTimeUp) await scheduler.next("request");
       }
       if (status === "impossible") await this.#serveOversized();
       // ⛔ Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
       this.#isServing = false;
-      if (turns.isTimeUp) await turns.rest();
+      if (scheduler.isTimeUp) await scheduler.rest();
     }
   }
 
@@ -350,7 +350,7 @@ export class KafkaSession implements Session {
     this.#isReadingOversized = true;
     const shortened = await shortenProduce({
       lengthBytes,
-      batchBytesMax: batchBytesMax(this.#parts),
+      batchBytesMax: batchBytesMax(this.#deps),
       read,
     });
     this.#isReadingOversized = false;
@@ -365,7 +365,7 @@ export class KafkaSession implements Session {
   }
 
   #limitFrames(): void {
-    const { maxFrameBytes } = this.#parts;
+    const { maxFrameBytes } = this.#deps;
     const { mustLogIn } = this.#client.access;
     this.#wasServed ||= !mustLogIn;
     this.#reader.maxFrameBytes = mustLogIn
@@ -426,7 +426,7 @@ export class KafkaSession implements Session {
   #inTurns<T>(steps: Steps<T>): T | Promise<T> {
     const step = steps.next();
     if (step.done) return step.value;
-    return this.#client.budgets.turns.next("request").then(() => this.#inTurns(steps));
+    return this.#client.budgets.scheduler.next("request").then(() => this.#inTurns(steps));
   }
 
   async #handleAfterAll(request: Request): Promise<void> {
@@ -543,11 +543,11 @@ export class KafkaSession implements Session {
         return this.finish();
       }
       const encoded = this.#inTurns(this.#encode({ api, version, correlationId }, response));
-      const parts = encoded instanceof Promise ? await encoded : encoded;
+      const deps = encoded instanceof Promise ? await encoded : encoded;
       if (api === "Fetch") releases.push(this.#admission.detachState());
-      else if (!isProduce) releases.push(this.#admission.respond(lengthOf(parts)));
-      if (isLookup) this.#client.connection.countLookup(lengthOf(parts));
-      respond(parts, release);
+      else if (!isProduce) releases.push(this.#admission.respond(lengthOf(deps)));
+      if (isLookup) this.#client.connection.countLookup(lengthOf(deps));
+      respond(deps, release);
       if (isNeverDelayed) this.#client.connection.letPass();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
@@ -564,10 +564,10 @@ export class KafkaSession implements Session {
     header: ResponseHeader<ApiName>,
     response: ResponseOf<ApiName>,
   ): Steps<readonly Uint8Array[]> {
-    const parts = yield* encodeInSteps(header, response);
-    if (schemaOf(header.api).isNeverDelayed) return parts;
-    const throttleTimeMs = this.#client.connection.delayMs(lengthOf(parts));
-    if (throttleTimeMs === 0) return parts;
+    const deps = yield* encodeInSteps(header, response);
+    if (schemaOf(header.api).isNeverDelayed) return deps;
+    const throttleTimeMs = this.#client.connection.delayMs(lengthOf(deps));
+    if (throttleTimeMs === 0) return deps;
     return yield* encodeInSteps(header, { ...response, throttleTimeMs });
   }
 
@@ -633,8 +633,8 @@ function schemaOf(api: ApiName): ApiSchema & { readonly handle: Handler<ApiSchem
 
 /** Returns a factory for Kafka sessions. */
 export function openKafka(
-  parts: KafkaParts,
+  deps: KafkaDeps,
   shareSessions: NodeShareSessions = new Map(),
 ): OpenSession {
-  return (client) => new KafkaSession(client, parts, shareSessions);
+  return (client) => new KafkaSession(client, deps, shareSessions);
 }

@@ -119,11 +119,11 @@ Deno.test("KafkaSession responds to requests that arrive while a Fetch waits", a
 
 Deno.test("KafkaSession responds to a request that arrives while it yields after a Fetch", async () => {
   const { broker } = await clientWithTopic();
-  const turns = new RealClock().turns;
+  const scheduler = new RealClock().scheduler;
   const rests: (() => void)[] = [];
-  turns.rest = () => new Promise((resolve) => rests.push(resolve));
-  Object.defineProperty(turns, "isTimeUp", { get: () => true });
-  const client = new TestClient(broker, { turns });
+  scheduler.rest = () => new Promise((resolve) => rests.push(resolve));
+  Object.defineProperty(scheduler, "isTimeUp", { get: () => true });
+  const client = new TestClient(broker, { scheduler });
   const request = { maxWaitMs: 60_000, minBytes: 1, topics: [fetchFrom(0)] };
   const waiting = client.ask("Fetch", 11, request);
   await new Promise((resolve) => setTimeout(resolve, 5));
@@ -230,7 +230,7 @@ Deno.test("KafkaSession yields while it handles a request with many partitions",
   // Each clock read advances the time, so the test doesn't depend on the host's speed.
   let nowMs = 0;
   const clock = Object.assign(new RealClock(), { nowMs: () => nowMs += 0.05 });
-  const client = new TestClient(broker, { turns: clock.turns });
+  const client = new TestClient(broker, { scheduler: clock.scheduler });
   const many = <T>(item: T) => Array.from({ length: 20_000 }, () => item);
   const named = <T>(itemOf: (name: string) => T) =>
     Array.from({ length: 20_000 }, (_, i) => itemOf(`t${i}`));
@@ -520,7 +520,7 @@ Deno.test("KafkaSession decodes and encodes a message with many elements over se
   }
   // The time slice never expires.
   const turns = new CountedTurns(Object.assign(new RealClock(), { nowMs: () => 0 }));
-  const client = new TestClient(new MemoryBroker(), { turns });
+  const client = new TestClient(new MemoryBroker(), { scheduler: turns });
   const topics = Array.from({ length: elements }, (_, i) => ({ name: `t${i}` }));
   const all = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: false });
   assert.equal(all.topics.length, elements);

@@ -7,6 +7,6 @@
  * @module
  */
 
-export type { KafkaParts } from "./apis/api.ts";
+export type { KafkaDeps } from "./apis/api.ts";
 export { type NodeShareSessions, shareSessionMetrics } from "./apis/share_sessions.ts";
 export { openKafka } from "./kafka_session.ts";

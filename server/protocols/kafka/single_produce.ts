@@ -12,7 +12,7 @@
 import type { AppendWaiter } from "../../../storage/mod.ts";
 import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../broker/mod.ts";
-import type { KafkaParts } from "./apis/api.ts";
+import type { KafkaDeps } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
 import { checkBatch, errorResult, PRODUCE } from "./apis/produce.ts";
 import { lengthOf, type WireWriter } from "./codec/mod.ts";
@@ -193,7 +193,7 @@ export function writeProduced(
 }
 
 /** Dependencies that all single-batch requests of a connection share. */
-export interface SingleProduceParts extends KafkaParts {
+export interface SingleProduceDeps extends KafkaDeps {
   readonly names: PartitionNames;
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   readonly delayMs: (responseBytes: number) => number;
@@ -217,7 +217,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   /** False if `acks` is 0. */
   readonly expectsResponse: boolean;
   readonly requestBytes: number;
-  readonly #parts: SingleProduceParts;
+  readonly #deps: SingleProduceDeps;
   #appends: OrderedAppends | null = null;
   #partition = "";
   #firstOffset = 0;
@@ -229,7 +229,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   /** The encoded error response, if the batch was rejected. */
   #errorResponse: readonly Uint8Array[] | null = null;
 
-  constructor(request: SingleProduceReader, requestBytes: number, parts: SingleProduceParts) {
+  constructor(request: SingleProduceReader, requestBytes: number, deps: SingleProduceDeps) {
     super();
     this.version = request.version;
     this.correlationId = request.correlationId;
@@ -237,15 +237,15 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     this.index = request.index;
     this.expectsResponse = request.acks !== 0;
     this.requestBytes = requestBytes;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Validates the batch and starts the append. The bytes are copied before this returns. */
   append(batch: Uint8Array, appends: OrderedAppends): void {
     this.#appends = appends;
     try {
-      checkBatch(batch, this.#parts);
-      this.#partition = this.#parts.names.of(this.topic, this.index);
+      checkBatch(batch, this.#deps);
+      this.#partition = this.#deps.names.of(this.topic, this.index);
     } catch (error) {
       return this.reject(error);
     }
@@ -255,7 +255,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   resolve(firstOffset: number, appendMs: number = -1): void {
     this.#appendMs = appendMs;
     this.#firstOffset = firstOffset;
-    this.#parts.onDone(this);
+    this.#deps.onDone(this);
   }
 
   reject(error: unknown): void {
@@ -264,15 +264,15 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     // Must not throw, because the caller also completes other connections' requests for the same append.
     try {
       const partitionResponses = [errorResult(index, error)];
-      this.#errorResponse = this.#parts.encode(
+      this.#errorResponse = this.#deps.encode(
         { api: "Produce", version, correlationId },
         { responses: [{ name, partitionResponses }] },
       );
     } catch (bug) {
       this.#errorResponse = [];
-      this.#parts.onBroken(bug);
+      this.#deps.onBroken(bug);
     }
-    this.#parts.onDone(this);
+    this.#deps.onDone(this);
   }
 
   get lengthBytes(): number {
@@ -283,7 +283,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     if (this.#errorResponse !== null) {
       return this.#errorResponse.forEach((part) => writer.raw(part));
     }
-    const throttleTimeMs = this.#parts.delayMs(this.lengthBytes);
+    const throttleTimeMs = this.#deps.delayMs(this.lengthBytes);
     const firstOffset = this.#firstOffset, appendMs = this.#appendMs;
     const startOffset = this.#appends!.startOffset(this.#partition);
     writeProduced(writer, this, { appendMs, firstOffset, startOffset, throttleTimeMs });

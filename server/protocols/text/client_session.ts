@@ -36,7 +36,7 @@ import {
 } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 import { logIn } from "./login.ts";
-import { PutFastPath, type PutFastPathParts } from "./put_fast_path.ts";
+import { PutFastPath, type PutFastPathDeps } from "./put_fast_path.ts";
 import { parseTopicSettings } from "./settings_text.ts";
 import { ValueAppends } from "./value_appends.ts";
 
@@ -64,7 +64,7 @@ const DISCARD_MS_MAX = 30_000;
 /** Dependencies of {@link ClientSession}. */
 export type TextSessionOptions =
   & Pick<AcceptedClient, "acceptedMs" | "access" | "budgets" | "clock">
-  & Pick<PutFastPathParts, "number" | "puts">
+  & Pick<PutFastPathDeps, "number" | "puts">
   & { maxFrameBytes: number; topics: TopicNames };
 
 /** Owns the state of one text connection. The client listener calls `run`, which returns when the connection closes. */
@@ -76,7 +76,7 @@ export class ClientSession implements Session {
   readonly #responseBudget: BufferBudget;
   readonly #largeRequest: LargeRequest;
   readonly #clock: Clock;
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   readonly #reports: SharedReports;
   readonly #request = new Request();
   readonly #topics: TopicNames;
@@ -104,7 +104,7 @@ export class ClientSession implements Session {
     const { maxFrameBytes, budgets } = options;
     this.#clock = options.clock;
     this.#acceptedMs = options.acceptedMs;
-    this.#turns = budgets.turns;
+    this.#scheduler = budgets.scheduler;
     this.#reports = budgets.reports;
     this.#topics = options.topics;
     this.#responseBudget = budgets.responses;
@@ -206,7 +206,7 @@ export class ClientSession implements Session {
       if (hasFrames) this.#largeRequest.arrived()?.();
       if (status === "impossible") return await this.#endStream(this.#tooLargeMessage());
       await this.#send();
-      if (this.#turns.isTimeUp) await this.#turns.rest();
+      if (this.#scheduler.isTimeUp) await this.#scheduler.rest();
       this.#isServing = false;
     }
   }
@@ -300,10 +300,10 @@ export class ClientSession implements Session {
     if (kind === "GET") this.#gets = { topic, count: 1 };
     else {
       // Hundreds of connections may have sent a command in this event loop turn.
-      const turn = this.#turns.admit("command", COMMAND_MS);
+      const turn = this.#scheduler.admit("command", COMMAND_MS);
       if (turn !== undefined) await turn;
       await this.#respond(kind, topic);
-      this.#turns.finish("command", COMMAND_MS);
+      this.#scheduler.finish("command", COMMAND_MS);
     }
     // Don't yield before sending a small final response, because other clients may keep the node busy.
     if (this.#reader.bufferedBytes === 0) return;
@@ -364,10 +364,10 @@ export class ClientSession implements Session {
    */
   async #maybeYield(): Promise<void> {
     if (this.#writer.lengthBytes > RESPONSE_BYTES_MAX) await this.#send();
-    if (!this.#turns.isTimeUp) return;
+    if (!this.#scheduler.isTimeUp) return;
     const isShort = this.#reader.bufferedBytes === 0 &&
       this.#writer.lengthBytes <= REUSED_BUFFER_BYTES_MAX;
-    await this.#turns.next(isShort ? "short" : "request");
+    await this.#scheduler.next(isShort ? "short" : "request");
   }
 
   /** Resolves when all buffered responses are written. */

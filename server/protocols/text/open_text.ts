@@ -13,15 +13,15 @@ import { PutParser } from "./put_parser.ts";
 assert(IDLE_BUFFER_BYTES <= IDLE_SESSION_BYTES_MAX, "the read buffer fits the idle session limit");
 
 /** Configuration of text protocol sessions. */
-export interface TextParts {
+export interface TextDeps {
   maxFrameBytes: number;
 }
 
 /** Returns a factory for text protocol sessions. */
-export function openText(parts: TextParts): OpenSession {
+export function openText(deps: TextDeps): OpenSession {
   const topics = new TopicNames();
-  const puts = new PutParser({ ...parts, topics });
+  const puts = new PutParser({ ...deps, topics });
   let sessions = 0;
   return ({ connection, ...client }) =>
-    new ClientSession(connection, { ...client, ...parts, topics, puts, number: sessions++ });
+    new ClientSession(connection, { ...client, ...deps, topics, puts, number: sessions++ });
 }

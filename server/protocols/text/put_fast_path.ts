@@ -25,7 +25,7 @@ const ONE_OK = OKS.subarray(0, OK_BYTES);
 const DIRECT_READS_MAX = 16;
 
 /** Dependencies of the fast path. */
-export interface PutFastPathParts {
+export interface PutFastPathDeps {
   readonly access: Pick<Access, "broker">;
   readonly connection: ClientConnection;
   /** See `PartitionChooser.forConnection`. */
@@ -37,7 +37,7 @@ export interface PutFastPathParts {
 export class PutFastPath implements BatchWaiter {
   /** Number of reads that the fast path has responded to. */
   completedReads = 0;
-  readonly #access: PutFastPathParts["access"];
+  readonly #access: PutFastPathDeps["access"];
   readonly #connection: ClientConnection;
   readonly #number: number;
   readonly #puts: PutParser;
@@ -49,11 +49,11 @@ export class PutFastPath implements BatchWaiter {
   #isStopping = false;
   #read: PromiseWithResolvers<number | null> | null = null;
 
-  constructor(parts: PutFastPathParts) {
-    this.#access = parts.access;
-    this.#connection = parts.connection;
-    this.#number = parts.number;
-    this.#puts = parts.puts;
+  constructor(deps: PutFastPathDeps) {
+    this.#access = deps.access;
+    this.#connection = deps.connection;
+    this.#number = deps.number;
+    this.#puts = deps.puts;
   }
 
   /** Whether any `PUT` is awaiting its response. */

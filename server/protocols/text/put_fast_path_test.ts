@@ -222,13 +222,13 @@ class BusyTurns extends Scheduler {
 }
 
 Deno.test("A small response doesn't wait behind busy clients", async () => {
-  const turns = new BusyTurns(new FrozenClock());
-  turns.next = () => new Promise(() => {});
-  const { connection, ended } = open({ turns });
+  const scheduler = new BusyTurns(new FrozenClock());
+  scheduler.next = () => new Promise(() => {});
+  const { connection, ended } = open({ scheduler });
   connection.requests("PING");
   await turn();
   assert.equal(connection.responses.length, 1);
-  turns.continue();
+  scheduler.continue();
   connection.endOfStream();
   await ended;
 });

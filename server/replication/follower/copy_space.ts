@@ -7,7 +7,7 @@
 
 import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { isPinned, type SegmentInfo } from "../../metadata/mod.ts";
-import type { ReplicasParts } from "./replicas_parts.ts";
+import type { ReplicasDeps } from "./replicas_parts.ts";
 
 /**
  * Free space that rehydration (copying an offloaded segment back from the bucket) must leave: the larger of `bytes` and
@@ -17,11 +17,11 @@ const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, share: 0.1 } as const;
 /** Fraction of the volume that even the most urgent copy leaves free for appends. */
 export const FREE_SHARE_FLOOR_MIN = 0.02;
 
-type CopySpaceParts = Pick<ReplicasParts, "measure" | "metadata" | "nodeId" | "store">;
+type CopySpaceDeps = Pick<ReplicasDeps, "measure" | "metadata" | "nodeId" | "store">;
 
 /** Whether a copy adds a replica of an uploaded segment, as opposed to moving an existing replica. */
 export function isRehydrating(
-  { metadata }: CopySpaceParts,
+  { metadata }: CopySpaceDeps,
   { info, partition: name }: { info: SegmentInfo | undefined; partition: string },
 ): boolean {
   if (!info?.stored) return false;
@@ -30,8 +30,8 @@ export function isRehydrating(
 }
 
 /** ⛔ Checks that rehydration leaves free space for appends. The bucket may hold far more data than the disks can. */
-export async function requireSpaceToRehydrate(parts: CopySpaceParts, bytes: number): Promise<void> {
-  const { measure, nodeId, store } = parts;
+export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number): Promise<void> {
+  const { measure, nodeId, store } = deps;
   const free = (await measure?.())?.freeBytes ?? Infinity;
   const usedBytes = store.stats.fileBytes - store.unusedBytes;
   const needed = bytes +
@@ -46,13 +46,13 @@ export async function requireSpaceToRehydrate(parts: CopySpaceParts, bytes: numb
  * Checks the free space for completing or repairing a replica. A copy of at most one chunk is always allowed, because
  * the slowest replica lacks that much after most seals, and a chunk is no larger than an append.
  */
-export async function requireSpaceToComplete(parts: CopySpaceParts, bytes: number): Promise<void> {
-  const volume = bytes > READ_BYTES_MAX ? await parts.measure?.() : null;
+export async function requireSpaceToComplete(deps: CopySpaceDeps, bytes: number): Promise<void> {
+  const volume = bytes > READ_BYTES_MAX ? await deps.measure?.() : null;
   if (!volume?.sizeBytes) return;
   const floorBytes = Math.ceil(FREE_SHARE_FLOOR_MIN * volume.sizeBytes);
   if (volume.freeBytes - bytes >= floorBytes) return;
   throw new UnavailableError(
-    `not enough disk space on node ${parts.nodeId}: ${volume.freeBytes} bytes free, but the copy needs ${bytes} ` +
+    `not enough disk space on node ${deps.nodeId}: ${volume.freeBytes} bytes free, but the copy needs ${bytes} ` +
       `and ${floorBytes} are reserved for appends. Add disk space or nodes, or delete data`,
   );
 }

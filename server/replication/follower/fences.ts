@@ -246,7 +246,7 @@ function encode(target: SegmentTarget, kind: number): Uint8Array {
 }
 
 /** Dependencies of {@link settleUncertain}. */
-export interface SettleParts {
+export interface SettleDeps {
   nodeId: number;
   fences: Pick<
     Fences,
@@ -270,8 +270,8 @@ export interface SettleParts {
  * function gets those segments from current metadata, and persists them as uncertain. Until it resolves, the node
  * participates in no segment. See docs/internals/failover.md.
  */
-export async function settleUncertain(parts: SettleParts): Promise<void> {
-  const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = parts;
+export async function settleUncertain(deps: SettleDeps): Promise<void> {
+  const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = deps;
   if (fences.isCertain && !fences.hasUnclearedPowerLoss && fences.isWritten) return;
   while (!isStopped()) {
     if (!fences.isWritten) onOutOfSpace();

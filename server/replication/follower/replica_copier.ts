@@ -30,7 +30,7 @@ import {
 } from "../segment/mod.ts";
 import { requireSpaceToComplete } from "./copy_space.ts";
 import { type LocatedBatch, Replica } from "./replica.ts";
-import type { ReplicasParts } from "./replicas_parts.ts";
+import type { ReplicasDeps } from "./replicas_parts.ts";
 
 /**
  * Maximum number of concurrent {@link CopySlice} requests per node, enforced by the Raft leader. It is low to protect
@@ -73,7 +73,7 @@ export interface CopiedSlice {
 
 /** Copies records into the local replicas, within the node's memory limit for copies. Called by `Replicas`. */
 export class ReplicaCopier {
-  readonly #parts: Omit<ReplicasParts, "fences">;
+  readonly #deps: Omit<ReplicasDeps, "fences">;
   readonly #limiter: CopyLimiter;
   /** Maximum number of a slice's chunks that are requested or not yet durable. Half of them may wait for the disk. */
   readonly #inFlightMax: number;
@@ -83,12 +83,12 @@ export class ReplicaCopier {
    */
   readonly #replacements = new Semaphore(1);
 
-  constructor(parts: Omit<ReplicasParts, "fences">) {
-    this.#parts = parts;
+  constructor(deps: Omit<ReplicasDeps, "fences">) {
+    this.#deps = deps;
     // Slices get up to half of the memory. Background copies get the remainder.
-    const chunks = Math.floor((parts.copyBytesMax ?? shareBytes("copies")) / READ_BYTES_MAX);
+    const chunks = Math.floor((deps.copyBytesMax ?? shareBytes("copies")) / READ_BYTES_MAX);
     this.#inFlightMax = Math.max(1, Math.floor(chunks / 2 / SLOTS_PER_NODE));
-    this.#limiter = new CopyLimiter(parts.clock, chunks - SLOTS_PER_NODE * this.#inFlightMax);
+    this.#limiter = new CopyLimiter(deps.clock, chunks - SLOTS_PER_NODE * this.#inFlightMax);
   }
 
   /**
@@ -112,8 +112,8 @@ export class ReplicaCopier {
     const copy = async () => {
       // A copy from a replacement needs no check: deleting the corrupt replica has just freed the space.
       if (source.isBackground && !source.replacement) {
-        const sealedBytes = segmentWith(this.#parts.metadata(), replica)?.bytes ?? 0;
-        await requireSpaceToComplete(this.#parts, sealedBytes - (replica.log?.payloadBytes ?? 0));
+        const sealedBytes = segmentWith(this.#deps.metadata(), replica)?.bytes ?? 0;
+        await requireSpaceToComplete(this.#deps, sealedBytes - (replica.log?.payloadBytes ?? 0));
       }
       const position = replica.extent.end, located = await this.#readChunk(replica, source);
       validateChunkStart(located, { position, replica, from: source.from });
@@ -157,7 +157,7 @@ export class ReplicaCopier {
     for (let position = start, bytes = 0, chunk = 0, ahead = 1; position < end;) {
       while (requests.length < Math.min(ahead, this.#inFlightMax - appends.length)) {
         const place = from === BUCKET ? { position } : { position: start, chunk: chunk++ };
-        requests.push(handled(this.#parts.others.copy(from, { ...target, ...place, end })));
+        requests.push(handled(this.#deps.others.copy(from, { ...target, ...place, end })));
       }
       if (requests.length === 0) return;
       const located = await requests.shift()!;
@@ -174,7 +174,7 @@ export class ReplicaCopier {
 
   #endCopy(replica: Replica, position: number): void {
     const { partition, segment } = replica;
-    requireNotDeleted(this.#parts.metadata(), replica);
+    requireNotDeleted(this.#deps.metadata(), replica);
     if (replica.isDeleted) {
       throw new UnavailableError(
         `the local replica of segment ${segment} of ${partition} was deleted`,
@@ -194,7 +194,7 @@ export class ReplicaCopier {
         `an earlier append to segment ${segment} of ${partition} was rolled back`,
       );
     }
-    const metadata = this.#parts.metadata();
+    const metadata = this.#deps.metadata();
     requireNotDeleted(metadata, replica);
     const sealed = segmentWith(metadata, replica)?.length ?? null;
     if (sealed !== null && position + batch.count > sealed) {
@@ -216,7 +216,7 @@ export class ReplicaCopier {
     });
     if (replacement) return await readLocal(replacement, READ_BYTES_MAX);
     try {
-      return await this.#parts.others.copy(from, { ...target, position, end });
+      return await this.#deps.others.copy(from, { ...target, position, end });
     } catch (error) {
       if (!(error instanceof RemoteCorruptionError) || corrupt === undefined) throw error;
       // Read as little as possible: the next frame may be corrupt locally and intact on the source node.
@@ -225,7 +225,7 @@ export class ReplicaCopier {
   }
 
   async #replaceIfCorrupt(replica: Replica, source: CopySource): Promise<void> {
-    const { logger, metadata, store } = this.#parts;
+    const { logger, metadata, store } = this.#deps;
     const { partition, segment } = replica;
     const isCorrupt = (replica.log?.damage.length ?? 0) > 0;
     const name = replacementLogName(replica);
@@ -245,13 +245,13 @@ export class ReplicaCopier {
       await replica.settle();
       // ⛔ Verify the copy by reading it back before the replacement is deleted.
       await replica.log!.syncToExtents();
-      await digestOf(replica.log!, this.#parts.crc32c);
+      await digestOf(replica.log!, this.#deps.crc32c);
     }
     await replacement.discard();
   }
 
   async #makeReplacement(replacement: Replica, source: CopySource): Promise<void> {
-    const { clock, crc32c, others } = this.#parts;
+    const { clock, crc32c, others } = this.#deps;
     try {
       await this.copyUpTo(replacement, source);
       await replacement.settle();
@@ -320,14 +320,14 @@ export function requireNotDeleted(metadata: MetadataState, target: SegmentTarget
  */
 export class CopyLimiter {
   readonly #clock: Clock;
-  readonly #turns: Semaphore;
+  readonly #scheduler: Semaphore;
   /** When the next chunk may be tried on a full disk. `null` while the disk has free space. */
   #nextTryMs: number | null = null;
 
   /** @param chunksMax Maximum number of chunks that are copied concurrently. */
   constructor(clock: Clock, chunksMax: number) {
     this.#clock = clock;
-    this.#turns = new Semaphore(chunksMax);
+    this.#scheduler = new Semaphore(chunksMax);
   }
 
   /**
@@ -336,7 +336,7 @@ export class CopyLimiter {
    * @throws {DiskFullError} also without running `copy`, during the backoff after a full disk.
    */
   take(copy: () => Promise<void>): Promise<void> {
-    return this.#turns.take(async () => {
+    return this.#scheduler.take(async () => {
       const isProbe = this.#nextTryMs !== null;
       if (isProbe) this.#mayTry();
       try {

@@ -5,13 +5,13 @@ import { CopyLimiter } from "./replica_copier.ts";
 
 Deno.test("CopyLimiter periodically retries a full disk with a single chunk", async () => {
   const clock = new SimClock();
-  const turns = new CopyLimiter(clock, 16);
+  const scheduler = new CopyLimiter(clock, 16);
   let isFull = true;
   let copies = 0;
   const copyAll = async () => {
     copies = 0;
     const taken = Array.from({ length: 100 }, () =>
-      turns.take(async () => {
+      scheduler.take(async () => {
         copies++;
         await clock.soon(() => {});
         if (isFull) throw new DiskFullError("no diskSpace");
@@ -34,9 +34,9 @@ Deno.test("CopyLimiter periodically retries a full disk with a single chunk", as
 
 Deno.test("CopyLimiter lets another chunk try a full disk if the first failed for another reason", async () => {
   const clock = new SimClock();
-  const turns = new CopyLimiter(clock, 16);
-  await assert.rejects(turns.take(() => Promise.reject(new DiskFullError("no diskSpace"))));
+  const scheduler = new CopyLimiter(clock, 16);
+  await assert.rejects(scheduler.take(() => Promise.reject(new DiskFullError("no diskSpace"))));
   await clock.runFor(5000);
-  await assert.rejects(turns.take(() => Promise.reject(new Error("nobody has it"))), /nobody/);
-  await turns.take(() => Promise.resolve());
+  await assert.rejects(scheduler.take(() => Promise.reject(new Error("nobody has it"))), /nobody/);
+  await scheduler.take(() => Promise.resolve());
 });

@@ -44,7 +44,7 @@ import {
   requireNotDeleted,
   segmentWith,
 } from "./replica_copier.ts";
-import type { ReplicasParts } from "./replicas_parts.ts";
+import type { ReplicasDeps } from "./replicas_parts.ts";
 import { UnregisteredCopies } from "./unregistered_copies.ts";
 
 /** Backoff between requests for a missing tail. A record that is corrupt on all replicas is retried forever. */
@@ -99,7 +99,7 @@ export interface FenceResponse {
 export class Replicas {
   /** Serves the chunks that other nodes copy from this node. */
   readonly chunks: ChunkStreams;
-  readonly #parts: ReplicasParts;
+  readonly #deps: ReplicasDeps;
   /** Active replicas by log name: open segments, and sealed segments that are being truncated or completed. */
   readonly #live: Map<string, Replica> = new Map();
   readonly #unregisteredCopies: UnregisteredCopies;
@@ -123,19 +123,19 @@ export class Replicas {
   /** Tracks failures per segment. */
   readonly #completionJob: BackgroundJob;
 
-  constructor(parts: ReplicasParts) {
-    this.#parts = parts;
-    this.#completionJob = parts.jobs.register({
+  constructor(deps: ReplicasDeps) {
+    this.#deps = deps;
+    this.#completionJob = deps.jobs.register({
       name: "replica-completion",
       impact: "a replica of a sealed segment is incomplete or corrupt",
       advice: "Start the nodes that are down. See docs/operating/runbooks/corrupt-data.md",
     });
-    this.#copier = new ReplicaCopier(parts);
-    this.#digests = new SharedDigests(parts);
-    this.chunks = new ChunkStreams({ crc32c: parts.crc32c, digests: this.#digests });
+    this.#copier = new ReplicaCopier(deps);
+    this.#digests = new SharedDigests(deps);
+    this.chunks = new ChunkStreams({ crc32c: deps.crc32c, digests: this.#digests });
     this.#unregisteredCopies = new UnregisteredCopies(
-      parts.clock,
-      parts.store.list().map(({ name }) => name),
+      deps.clock,
+      deps.store.list().map(({ name }) => name),
     );
   }
 
@@ -154,7 +154,7 @@ export class Replicas {
   /** Number of replicas on the local disk. */
   get heldCount(): number {
     let count = 0;
-    for (const { name } of this.#parts.store.list()) if (isSegmentLogName(name)) count++;
+    for (const { name } of this.#deps.store.list()) if (isSegmentLogName(name)) count++;
     return count;
   }
 
@@ -214,9 +214,9 @@ export class Replicas {
    * @throws {UnavailableError} before {@link start}.
    */
   async fence(target: SegmentTarget): Promise<FenceResponse> {
-    requireNotDeleted(this.#parts.metadata(), target);
-    const durable = this.#parts.fences.add(target);
-    this.#parts.onFenced(target.partition, target.segment);
+    requireNotDeleted(this.#deps.metadata(), target);
+    const durable = this.#deps.fences.add(target);
+    this.#deps.onFenced(target.partition, target.segment);
     await durable;
     const replica = this.#replicaOf(target);
     replica.emit?.({ kind: "fence" });
@@ -224,7 +224,7 @@ export class Replicas {
       const { durable } = await replica.settle();
       const { log } = replica;
       const control = await lastControlOf(log);
-      requireNotDeleted(this.#parts.metadata(), target);
+      requireNotDeleted(this.#deps.metadata(), target);
       if (!this.#isReady) {
         throw new UnavailableError(
           `cannot fence segment ${target.segment} of ${target.partition} while startup recovery is in progress: retry`,
@@ -263,11 +263,11 @@ export class Replicas {
       if (isSealed) return this.#copier.complete(replica, options);
       if (target.generation) {
         // ⛔ Clients have priority over compaction, so this copy never uses the log store's reserved space.
-        await this.#parts.mustHaveSpaceForRewrite?.(target.partition);
+        await this.#deps.mustHaveSpaceForRewrite?.(target.partition);
         return this.#copier.copyUpTo(replica, options);
       }
       // Until the segment is sealed, its partition can't be written, read or trimmed.
-      this.#parts.urgent?.add(logNameOf(target));
+      this.#deps.urgent?.add(logNameOf(target));
       return this.#copier.copyUpTo(replica, options).catch((error) => {
         if (!(error instanceof DiskFullError)) throw error;
         return this.#copier.copyUpTo(replica, options); // retry with the reserved space
@@ -287,18 +287,18 @@ export class Replicas {
 
   async #copyTo<T>(target: SegmentTarget, copy: (replica: Replica) => Promise<T>): Promise<T> {
     const name = logNameOf(target), info = this.#infoOf(target);
-    if (isRehydrating(this.#parts, { info, partition: target.partition })) {
-      const copiedBytes = this.#parts.store.get(name)?.payloadBytes ?? 0;
-      await requireSpaceToRehydrate(this.#parts, info!.bytes! - copiedBytes);
+    if (isRehydrating(this.#deps, { info, partition: target.partition })) {
+      const copiedBytes = this.#deps.store.get(name)?.payloadBytes ?? 0;
+      await requireSpaceToRehydrate(this.#deps, info!.bytes! - copiedBytes);
     }
-    requireNotDeleted(this.#parts.metadata(), target);
+    requireNotDeleted(this.#deps.metadata(), target);
     const endCopy = this.#unregisteredCopies.begin(name);
     try {
       await this.#deletions.get(name)?.catch(() => {}); // don't copy into a log that is being deleted
       const replica = this.#replicaOf(target);
       return await replica.repair(() => copy(replica));
     } finally {
-      this.#parts.urgent?.delete(name);
+      this.#deps.urgent?.delete(name);
       endCopy();
       this.#maybeAlignWithSeal(target);
     }
@@ -334,7 +334,7 @@ export class Replicas {
   #inspect(partition: PartitionInfo, info: SegmentInfo): void {
     if (info.count === null || this.#seen.get(info) === info.replicas) return;
     const target = targetOf(partition.name, info);
-    if (!info.replicas.includes(this.#parts.nodeId)) {
+    if (!info.replicas.includes(this.#deps.nodeId)) {
       this.#seen.delete(info);
       this.#live.delete(logNameOf(target));
     } else if (!this.#isAligned(logNameOf(target), info)) {
@@ -345,7 +345,7 @@ export class Replicas {
 
   /** Whether the log is intact, has exactly the sealed length, and is not in use. */
   #isAligned(name: string, info: SegmentInfo): boolean {
-    const held = this.#parts.store.get(name);
+    const held = this.#deps.store.get(name);
     // ⛔ Count only durable records. After an early seal, a stalled disk may still roll back the remainder.
     const isComplete = (held?.endPosition ?? 0) === info.length &&
       (held?.durablePosition ?? 0) === info.length && !held?.damage.length;
@@ -372,14 +372,14 @@ export class Replicas {
 
   /** Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for a full scan. */
   async #awaitRemovalScan(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const delayMs = this.#removedMs + REMOVAL_EVERY_MS - clock.nowMs();
     if (delayMs > 0) await sleep(clock, delayMs);
     this.#removedMs = clock.nowMs();
   }
 
   #obsoleteLogsOf(partition: string | null): string[] {
-    const { metadata, store } = this.#parts;
+    const { metadata, store } = this.#deps;
     const prefix = partition === null ? "" : segmentLogName(partition, "");
     return store.list().map(({ name }) => name).filter((name) => {
       const target = name.startsWith(prefix) ? parseSegmentLogName(name) : null;
@@ -389,7 +389,7 @@ export class Replicas {
 
   /** @param partition Used only for logging. `null` if the logs belong to several partitions. */
   async #deleteObsolete(names: readonly string[], partition: string | null): Promise<void> {
-    const { isDeleteDeferred, logger, store } = this.#parts;
+    const { isDeleteDeferred, logger, store } = this.#deps;
     for (const name of names) this.#live.delete(name);
     const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred?.(name));
     try {
@@ -414,11 +414,11 @@ export class Replicas {
    * the journal's in-memory copy doesn't verify the frames that are written later.
    */
   async digest(target: SegmentTarget): Promise<Digest> {
-    const log = this.#parts.store.get(logNameOf(target));
+    const log = this.#deps.store.get(logNameOf(target));
     if (log === undefined) return { length: 0, entries: 0, checksum: 0 };
     await log.syncToExtents().catch((error) => {
       // A registered replica responds even on a full disk. Tiered storage needs its digest to free the disk.
-      const { metadata, nodeId } = this.#parts;
+      const { metadata, nodeId } = this.#deps;
       const isRegistered = segmentWith(metadata(), target)?.replicas.includes(nodeId);
       if (!(error instanceof DiskFullError) || !isRegistered) throw error;
     });
@@ -435,20 +435,20 @@ export class Replicas {
    * minute, so it is protected as an unregistered copy. That protection expires only at the start of this call.
    */
   async collectGarbage(): Promise<void> {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     this.#unregisteredCopies.expire();
     // Only this loop removes two kinds of entries from `#live`: copies that were never registered, and replicas without
     // a log that a late fence created.
-    await clock.turns.forEach(this.#live, ([name, target]) => {
+    await clock.scheduler.forEach(this.#live, ([name, target]) => {
       const isUnneeded = this.#isHeldByOthers(target) && !this.#unregisteredCopies.has(name);
-      if (isUnneeded || this.#parts.metadata().isGone(target)) this.#live.delete(name);
+      if (isUnneeded || this.#deps.metadata().isGone(target)) this.#live.delete(name);
     });
-    await clock.turns.forEach(
+    await clock.scheduler.forEach(
       store.list(),
       ({ name }) => this.#isUnneeded(name) ? this.#deleteUnneeded(name) : undefined,
     );
     // Until the node is ready, `settleUncertain` rewrites the fences.
-    if (this.#isReady) await this.#parts.fences.shrink(this.#parts.isEnded);
+    if (this.#isReady) await this.#deps.fences.shrink(this.#deps.isEnded);
   }
 
   #isUnneeded(name: string): boolean {
@@ -457,13 +457,13 @@ export class Replicas {
     if (replaced !== null) return !this.#live.has(replaced);
     const target = parseSegmentLogName(name);
     if (target === null) return false;
-    if (this.#parts.metadata().isGone(target)) return !this.#parts.isDeleteDeferred?.(name);
+    if (this.#deps.metadata().isGone(target)) return !this.#deps.isDeleteDeferred?.(name);
     return !this.#live.has(name) && !this.#unregisteredCopies.has(name) &&
       this.#isHeldByOthers(target);
   }
 
   async #deleteUnneeded(name: string): Promise<void> {
-    const { logger, metadata, store } = this.#parts;
+    const { logger, metadata, store } = this.#deps;
     if (store.get(name) === undefined) return; // deleted concurrently
     const target = parseSegmentLogName(name);
     if (target === null) return await store.delete(name);
@@ -474,14 +474,14 @@ export class Replicas {
 
   /** Whether a sealed segment is assigned to other nodes, or only to the bucket. */
   #isHeldByOthers(target: SegmentTarget): boolean {
-    const partition = this.#parts.metadata().partitions.get(target.partition);
+    const partition = this.#deps.metadata().partitions.get(target.partition);
     if (partition !== undefined && foldedRangeOf(partition, target.segment) !== undefined) {
       // A later generation belongs to a compaction run that started after an unfold.
       return (target.generation ?? 0) <= partition.compaction.generation;
     }
     const info = this.#infoOf(target);
     return info !== undefined && info.count !== null &&
-      !info.replicas.includes(this.#parts.nodeId);
+      !info.replicas.includes(this.#deps.nodeId);
   }
 
   #delete(name: string): Promise<void> {
@@ -491,14 +491,14 @@ export class Replicas {
   }
 
   async #deleteNow(name: string): Promise<void> {
-    const emit = emitterOf(this.#parts.events, parseSegmentLogName(name)!);
+    const emit = emitterOf(this.#deps.events, parseSegmentLogName(name)!);
     emit?.({ kind: "delete" });
-    await this.#parts.store.delete(name);
+    await this.#deps.store.delete(name);
     emit?.({ kind: "deleted" });
   }
 
   #infoOf(target: SegmentTarget): SegmentInfo | undefined {
-    return segmentWith(this.#parts.metadata(), target);
+    return segmentWith(this.#deps.metadata(), target);
   }
 
   /**
@@ -506,8 +506,8 @@ export class Replicas {
    * corrupt frame long after the seal.
    */
   async repairCorrupt(): Promise<void> {
-    const { clock, store } = this.#parts;
-    await clock.turns.forEach(store.list(), ({ name, damage }) => {
+    const { clock, store } = this.#deps;
+    await clock.scheduler.forEach(store.list(), ({ name, damage }) => {
       const target = damage.length > 0 ? parseSegmentLogName(name) : null;
       if (target !== null && !this.#live.has(name)) this.#maybeAlignWithSeal(target);
     });
@@ -518,8 +518,8 @@ export class Replicas {
    * periodically, so it also covers logs written by repair, compaction or an earlier process.
    */
   async sealCompleteLogs(): Promise<void> {
-    const { clock, nodeId, store } = this.#parts;
-    await clock.turns.forEach(store.list(), (log) => {
+    const { clock, nodeId, store } = this.#deps;
+    await clock.scheduler.forEach(store.list(), (log) => {
       const target = log.isSealed ? null : parseSegmentLogName(log.name);
       const info = target === null ? undefined : this.#infoOf(target);
       if (info === undefined || info.count === null || !info.replicas.includes(nodeId)) return;
@@ -530,7 +530,7 @@ export class Replicas {
   /** Also called after a late fence or copy. Otherwise the replica would stay in `#live` and never be repaired. */
   #maybeAlignWithSeal(target: SegmentTarget): void {
     const info = this.#infoOf(target);
-    const isHeld = info?.replicas.includes(this.#parts.nodeId);
+    const isHeld = info?.replicas.includes(this.#deps.nodeId);
     if (isHeld && info!.count !== null) this.#alignWithSeal(target, info!);
   }
 
@@ -539,7 +539,7 @@ export class Replicas {
     target: SegmentTarget,
     info: SegmentInfo,
   ): Promise<void> {
-    const { clock, nodeId } = this.#parts;
+    const { clock, nodeId } = this.#deps;
     const name = logNameOf(target);
     if (this.#isAligned(name, info)) return;
     const replica = this.#replicaOf(target);
@@ -550,7 +550,7 @@ export class Replicas {
       return;
     }
     const others = info.replicas.filter((id) => id !== nodeId);
-    if (this.#parts.storedLogs?.(target)) others.push(BUCKET);
+    if (this.#deps.storedLogs?.(target)) others.push(BUCKET);
     const job = this.#completionJob, subject = segmentSubject(target);
     // Stop if the replica is removed from `#live` or replaced there: the segment has moved to other nodes.
     for (let attempt = 0; !this.#isStopped && this.#live.get(name) === replica; attempt++) {
@@ -571,7 +571,7 @@ export class Replicas {
         return job.succeeded(subject);
       } catch (error) {
         job.failed(error, subject);
-        await sleep(clock, COMPLETE_BACKOFF.delayMs(attempt + 1, this.#parts.random));
+        await sleep(clock, COMPLETE_BACKOFF.delayMs(attempt + 1, this.#deps.random));
       }
     }
     job.forget(subject);
@@ -586,7 +586,7 @@ export class Replicas {
    */
   #mayFollow(from: number, target: SegmentTarget): boolean {
     const name = logNameOf(target);
-    const { fences, metadata, nodeId } = this.#parts;
+    const { fences, metadata, nodeId } = this.#deps;
     const following = followingOf(metadata(), { from, nodeId, target });
     if (!this.#isReady || following === "unknown") {
       throw new UnavailableError(`node ${nodeId} is not ready to replicate ${target.partition}`);
@@ -597,12 +597,12 @@ export class Replicas {
   #waitUntilReady(): Promise<void> {
     return this.#readyWait ??= Promise.race([
       this.#ready.promise,
-      sleep(this.#parts.clock, READY_WAIT_MS),
+      sleep(this.#deps.clock, READY_WAIT_MS),
     ]).then(() => void (this.#readyWait = null));
   }
 
   #isCertain(name: string): boolean {
-    const { fences, store } = this.#parts;
+    const { fences, store } = this.#deps;
     return this.#isReady && !fences.isUncertain(name) && (store.get(name)?.certain ?? true);
   }
 
@@ -610,10 +610,10 @@ export class Replicas {
     const name = logNameOf(target);
     const existing = this.#live.get(name);
     if (existing) return existing;
-    const durability = this.#parts.metadata().partitions.get(target.partition)?.topic.durability ??
+    const durability = this.#deps.metadata().partitions.get(target.partition)?.topic.durability ??
       null;
-    const emit = emitterOf(this.#parts.events, target);
-    const { diskSpace, store } = this.#parts;
+    const emit = emitterOf(this.#deps.events, target);
+    const { diskSpace, store } = this.#deps;
     const replica = new Replica(store, { ...target, durability, emit, diskSpace });
     this.#live.set(name, replica);
     return replica;

@@ -35,7 +35,7 @@ export interface OtherReplicas {
 }
 
 /** Dependencies of `Replicas`. */
-export interface ReplicasParts {
+export interface ReplicasDeps {
   random: Random;
   jobs: BackgroundJobs;
   nodeId: number;

@@ -46,7 +46,7 @@ import {
   type SequencedBatch,
   SWEEP_MS,
 } from "../segment/mod.ts";
-import { type InheritedParts, readInherited } from "./inherited.ts";
+import { type InheritedDeps, readInherited } from "./inherited.ts";
 import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 
@@ -67,7 +67,7 @@ const UNSAVED_TAGS_SHARE = 1 / 8;
 export const TAGS_SAVE_MS_MIN = 60_000;
 
 /** Dependencies of a {@link BatchAppender}. */
-export interface BatchAppenderParts {
+export interface BatchAppenderDeps {
   writer: SegmentWriter;
   /** The segment's number. */
   number: number;
@@ -114,7 +114,7 @@ export type VerifyTransaction = (batch: SequencedBatch) => Promise<TransactionNu
 
 /** Owns the producer table of one open segment on its leader. Created by `OpenSegment`. */
 export class BatchAppender {
-  readonly #parts: BatchAppenderParts;
+  readonly #deps: BatchAppenderDeps;
   readonly #everyBytes: number;
   /** `null` if not loaded. */
   #table: ProducerTable | null = null;
@@ -136,9 +136,9 @@ export class BatchAppender {
   /** The aborts since the last record that listed a full set of ranges, or `null` if there are none. */
   #recentAborts: AbortList | null = null;
 
-  constructor(parts: BatchAppenderParts) {
-    this.#parts = parts;
-    this.#everyBytes = parts.tableEveryBytes ?? TABLE_EVERY_BYTES;
+  constructor(deps: BatchAppenderDeps) {
+    this.#deps = deps;
+    this.#everyBytes = deps.tableEveryBytes ?? TABLE_EVERY_BYTES;
   }
 
   /**
@@ -161,7 +161,7 @@ export class BatchAppender {
    * @param rollbacks Set if the batches must follow earlier ones: `SegmentWriter.rollbacks` when those were appended.
    */
   maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, rollbacks?: number): boolean {
-    const { writer } = this.#parts;
+    const { writer } = this.#deps;
     const now = writer.rollbacks;
     const isSequenced = hasSequences(records.bytes);
     const hasProducerState = this.#table !== null && this.#rollbacks === now;
@@ -217,7 +217,7 @@ export class BatchAppender {
    * @throws the errors of `SegmentWriter.appendAtomically`.
    */
   async end(end: TransactionEnd): Promise<void> {
-    const { clock, writer } = this.#parts;
+    const { clock, writer } = this.#deps;
     for (let wait = this.#mustWait(true); wait !== null; wait = this.#mustWait(true)) await wait;
     const table = this.#table!;
     const latest = table.transactionOf(end.producerId);
@@ -243,7 +243,7 @@ export class BatchAppender {
   }
 
   #appendEnd(end: TransactionEnd, openFrom: number | null): Promise<number> {
-    const { baseOffset, clock, crc32c, number: leaderEpoch, writer } = this.#parts;
+    const { baseOffset, clock, crc32c, number: leaderEpoch, writer } = this.#deps;
     const { control, log } = writer;
     const offset = baseOffset + log.endOffset;
     let transactions = {
@@ -271,10 +271,10 @@ export class BatchAppender {
 
   /** Returns the abort list for the next abort record. */
   #listWith(range: AbortedRange): AbortList {
-    const single = { ranges: [range], beforeAt: this.#parts.writer.control.transactions.abortsAt };
+    const single = { ranges: [range], beforeAt: this.#deps.writer.control.transactions.abortsAt };
     const recent = this.#recentAborts;
     const all = recent === null ? single : { ...recent, ranges: [...recent.ranges, range] };
-    const isFull = all.ranges.length >= (this.#parts.abortBatchSize ?? ABORT_BATCH_SIZE);
+    const isFull = all.ranges.length >= (this.#deps.abortBatchSize ?? ABORT_BATCH_SIZE);
     this.#recentAborts = isFull ? null : all;
     return isFull ? all : single;
   }
@@ -282,7 +282,7 @@ export class BatchAppender {
   /** Describes all producers of the partition. */
   async describe(): Promise<ProducerDescription[]> {
     for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
-    const producers = this.#table!.describe(this.#parts.clock.nowMs());
+    const producers = this.#table!.describe(this.#deps.clock.nowMs());
     // A reload may make a snapshot due. Write it now, or on an idle partition every call would replay the same batches.
     this.maintain();
     return producers;
@@ -290,11 +290,11 @@ export class BatchAppender {
 
   /** Describes the producer of the oldest open transaction. `null` if there is none, or the table isn't loaded. */
   describeOldest(): ProducerDescription | null {
-    return this.#table?.describeOldest(this.#parts.clock.nowMs()) ?? null;
+    return this.#table?.describeOldest(this.#deps.clock.nowMs()) ?? null;
   }
 
   #mustWait(isSequenced: boolean): Promise<void> | null {
-    return this.#parts.writer.mustWait() ?? (isSequenced ? this.#loadIfNeeded() : null);
+    return this.#deps.writer.mustWait() ?? (isSequenced ? this.#loadIfNeeded() : null);
   }
 
   #appendNow(
@@ -314,7 +314,7 @@ export class BatchAppender {
     records: RecordBatch,
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
-    const { writer } = this.#parts;
+    const { writer } = this.#deps;
     writer.mustHaveCapacityFor(records.bytes.length);
     const rejection = isSequenced && this.#isTableDue ? this.#writeTable() : null;
     if (rejection !== null) return pass(rejection, caller);
@@ -331,7 +331,7 @@ export class BatchAppender {
   }
 
   #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {
-    const { baseOffset, clock, writer } = this.#parts;
+    const { baseOffset, clock, writer } = this.#deps;
     const { control, log } = writer;
     const { endPosition: position } = log;
     const openFrom = baseOffset + log.endOffset;
@@ -354,7 +354,7 @@ export class BatchAppender {
    * sequence numbers also lengthen the replay after a failover.
    */
   async maintain(): Promise<void> {
-    const { writer } = this.#parts;
+    const { writer } = this.#deps;
     if (writer.control.tableAt === null || !this.#isTableDue) return;
     try {
       for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
@@ -370,7 +370,7 @@ export class BatchAppender {
    * is about to be deleted, or if a transaction may be open. `evenIfEmpty` also writes a table without producers.
    */
   async carryOver({ evenIfEmpty = false } = {}): Promise<void> {
-    const { clock, writer } = this.#parts;
+    const { clock, writer } = this.#deps;
     for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
     this.#table!.expire(clock.nowMs());
     const isUrgent = writer.control.transactions.firstUnstableOffset !== null;
@@ -385,8 +385,8 @@ export class BatchAppender {
   check(): void {
     const table = this.#table;
     if (table === null) return;
-    table.maybeExpire(this.#parts.clock.nowMs());
-    this.#parts.budget.updateSize(this, table);
+    table.maybeExpire(this.#deps.clock.nowMs());
+    this.#deps.budget.updateSize(this, table);
   }
 
   /**
@@ -395,7 +395,7 @@ export class BatchAppender {
    * alerts detect hanging transactions only in loaded tables.
    */
   maybeDropTable(): boolean {
-    const { control, isQuiescent } = this.#parts.writer;
+    const { control, isQuiescent } = this.#deps.writer;
     if (!isQuiescent || control.transactions.firstUnstableOffset !== null) return false;
     if (this.#table?.unsavedTags && this.#table.size > UNTAGGED_PRODUCERS_MAX) {
       this.#maybeSaveTags();
@@ -411,7 +411,7 @@ export class BatchAppender {
    * would count as belonging to a single user, so one user's producers could evict those of another.
    */
   #maybeSaveTags(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (clock.nowMs() - (this.#writtenMs ?? -Infinity) < TAGS_SAVE_MS_MIN) return;
     this.#writtenAtBytes = -Infinity;
     // Defer the write, because it calls the budget, and the budget is the current caller.
@@ -421,21 +421,21 @@ export class BatchAppender {
   /** Removes the table from the budget. Called when the segment ends. */
   close(): void {
     this.#isClosed = true;
-    this.#parts.budget.remove(this);
+    this.#deps.budget.remove(this);
   }
 
   #markUsed(): void {
-    const table = this.#table, nowMs = this.#usedMs = this.#parts.clock.nowMs();
+    const table = this.#table, nowMs = this.#usedMs = this.#deps.clock.nowMs();
     if (table === null || this.#isClosed) return;
     const isSame = table.memoryBytes === this.#reportedBytes;
     if (isSame && nowMs - this.#reportedMs < USE_REPORT_MS) return;
     this.#reportedBytes = table.memoryBytes;
     this.#reportedMs = nowMs;
-    this.#parts.budget.markUsed(this, table);
+    this.#deps.budget.markUsed(this, table);
   }
 
   get #isTableDue(): boolean {
-    const { control, log } = this.#parts.writer, unsaved = this.#table?.unsavedTags ?? 0;
+    const { control, log } = this.#deps.writer, unsaved = this.#table?.unsavedTags ?? 0;
     if (unsaved >= UNTAGGED_PRODUCERS_MAX && unsaved >= UNSAVED_TAGS_SHARE * this.#table!.size) {
       return true;
     }
@@ -444,7 +444,7 @@ export class BatchAppender {
 
   /** Returns a promise if the table must be loaded first. The table may be stale again when the promise resolves. */
   #loadIfNeeded(): Promise<void> | null {
-    const { writer } = this.#parts;
+    const { writer } = this.#deps;
     const rollbacks = writer.recordRollback();
     // ⛔ The log has rolled back batches that the table includes. Their retries would be treated as duplicates.
     if (rollbacks !== this.#rollbacks) this.#table = this.#recentAborts = null;
@@ -455,7 +455,7 @@ export class BatchAppender {
   }
 
   async #load(): Promise<void> {
-    const { baseOffset, clock, inherited, writer } = this.#parts;
+    const { baseOffset, clock, inherited, writer } = this.#deps;
     const { control: { tableAt }, log } = writer;
     if (tableAt === null) this.#table = await inherited();
     else {
@@ -467,7 +467,7 @@ export class BatchAppender {
       this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs })
         .catch((error) => {
           if (!this.#isDropped) throw error;
-          this.#parts.onUnreadable();
+          this.#deps.onUnreadable();
           throw new SegmentClosedError(`failed to reload the producer state: ${error.message}`);
         });
       // A new snapshot persists the producers' ages and shortens the next load.
@@ -481,7 +481,7 @@ export class BatchAppender {
 
   /** Writes a snapshot. Returns `null` if the log accepted it, or else a promise that rejects. */
   #writeTable({ isUrgent } = { isUrgent: false }): Promise<never> | null {
-    const { clock, writer } = this.#parts;
+    const { clock, writer } = this.#deps;
     const nowMs = clock.nowMs();
     this.#table!.expire(nowMs);
     const before = writer.log.endPosition;
@@ -498,7 +498,7 @@ export class BatchAppender {
 
   /** Validates each batch, and returns those to append. They are a view of `records` unless a batch is skipped. */
   #decide(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
-    const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#parts;
+    const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#deps;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
@@ -568,14 +568,14 @@ function headersIn(bytes: Uint8Array): SequencedBatch[] {
  * @throws {UnavailableError} if no replica is readable. ⛔ Without the table, a duplicate would be stored again.
  */
 export async function inheritedProducers(
-  parts: InheritedParts,
+  deps: InheritedDeps,
   target: SegmentTarget,
 ): Promise<ProducerTable> {
-  const table = await readInherited(parts, target, {
+  const table = await readInherited(deps, target, {
     what: "producer state",
     segmentIn: ({ producersSegment }) => producersSegment,
-    readLocalLog: (log, sealed) => readProducers(log, { ...sealed, nowMs: parts.clock.nowMs() }),
-    readRemote: (node, sealedTarget, sealed) => parts.link.producers(node, sealedTarget, sealed),
+    readLocalLog: (log, sealed) => readProducers(log, { ...sealed, nowMs: deps.clock.nowMs() }),
+    readRemote: (node, sealedTarget, sealed) => deps.link.producers(node, sealedTarget, sealed),
   });
   return table ?? new ProducerTable();
 }

@@ -26,7 +26,7 @@ import type { SegmentContext } from "./segment_context.ts";
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 200 });
 
 /** Dependencies of {@link readInherited}. */
-export type InheritedParts = Pick<
+export type InheritedDeps = Pick<
   SegmentContext,
   "clock" | "link" | "logger" | "metadata" | "nodeId" | "random" | "store" | "storedLogs"
 >;
@@ -47,30 +47,30 @@ export interface Inheritance<T> {
  * @throws {UnavailableError} if no replica is currently readable.
  */
 export async function readInherited<T>(
-  parts: InheritedParts,
+  deps: InheritedDeps,
   { partition, segment }: SegmentTarget,
   inheritance: Inheritance<T>,
 ): Promise<T | null> {
-  const { clock, metadata } = parts;
+  const { clock, metadata } = deps;
   const deadlineMs = clock.nowMs() + REQUEST_TIMEOUT_MS / 2;
   for (let failures = 1;; failures++) {
     const info = metadata.state.partitions.get(partition);
     const sealed = info && segmentOf(info, inheritance.segmentIn(info) ?? 0);
     if (sealed === undefined || sealed.number >= segment) return null;
-    const found = await readFromAnyReplica(parts, { partition, sealed }, inheritance);
+    const found = await readFromAnyReplica(deps, { partition, sealed }, inheritance);
     if (found !== undefined) return found;
     if (clock.nowMs() >= deadlineMs) {
       throw new UnavailableError(
         `failed to load the ${inheritance.what} of ${partition}: no replica of segment ${sealed.number} is readable`,
       );
     }
-    await sleep(clock, BACKOFF.delayMs(failures, parts.random));
+    await sleep(clock, BACKOFF.delayMs(failures, deps.random));
   }
 }
 
 /** Tries the local replica first and the bucket last. Returns `undefined` if a retry may succeed. */
 async function readFromAnyReplica<T>(
-  { logger, metadata, nodeId, store, storedLogs }: InheritedParts,
+  { logger, metadata, nodeId, store, storedLogs }: InheritedDeps,
   { partition, sealed }: { partition: string; sealed: SegmentInfo },
   { readLocalLog, readRemote, what }: Inheritance<T>,
 ): Promise<T | null | undefined> {

@@ -39,7 +39,7 @@ export interface LeadershipCheck {
 export const CONFIRMED: LeadershipCheck = { isConfirmed: true, wait: () => Promise.resolve(true) };
 
 /** Dependencies of {@link LeadershipChecks}. */
-export interface LeadershipChecksParts {
+export interface LeadershipChecksDeps {
   clock: Clock;
   /** Whether this node is the Raft leader and the only voter. */
   isSoleVoter: () => boolean;
@@ -49,7 +49,7 @@ export interface LeadershipChecksParts {
 
 /** Batches the node's leadership checks. Reads that arrive while a check is in flight share the next one. */
 export class LeadershipChecks {
-  readonly #parts: LeadershipChecksParts;
+  readonly #deps: LeadershipChecksDeps;
   /** ⛔ The next check, not yet sent. A check in flight could miss a seal that the client has already observed. */
   #next: PendingLeadershipCheck | null = null;
   #inFlight = 0;
@@ -57,13 +57,13 @@ export class LeadershipChecks {
   #waiters = 0;
   #delay: Timer | null = null;
 
-  constructor(parts: LeadershipChecksParts) {
-    this.#parts = parts;
+  constructor(deps: LeadershipChecksDeps) {
+    this.#deps = deps;
   }
 
   /** Returns a check that will be sent after this call. */
   request(): LeadershipCheck {
-    const { clock, isSoleVoter } = this.#parts;
+    const { clock, isSoleVoter } = this.#deps;
     if (this.#next !== null) {
       if (++this.#waiters === SHARED_BY_MAX && this.#delay !== null) clock.soon(this.#endDelay);
       return this.#next;
@@ -89,12 +89,12 @@ export class LeadershipChecks {
       this.#inFlight--;
       check.end(isConfirmed);
       if (isShared && this.#waiters < SHARED_BY_MAX) {
-        this.#delay ??= this.#parts.clock.after(DELAY_MS, this.#endDelay);
+        this.#delay ??= this.#deps.clock.after(DELAY_MS, this.#endDelay);
         return;
       }
       this.#send(this.#next);
     };
-    this.#parts.readIndex().then(() => end(true), () => end(false));
+    this.#deps.readIndex().then(() => end(true), () => end(false));
   }
 
   readonly #endDelay = (): void => {

@@ -16,7 +16,7 @@ import type { SegmentEvents } from "../segment/mod.ts";
 const LEASE_RESOLUTION_MS = 2;
 
 /** Dependencies of {@link Leases}. */
-export interface LeasesParts {
+export interface LeasesDeps {
   clock: Clock;
   logger: Logger;
   /** Time since the last contact with the Raft quorum, in milliseconds. */
@@ -29,14 +29,14 @@ export interface LeasesParts {
  * they are invalid, and whenever `check` is called.
  */
 export class Leases {
-  readonly #parts: LeasesParts;
+  readonly #deps: LeasesDeps;
   #isValid = false;
   /** The last logged state of quorum contact, or `null` if there has been no contact since startup. */
   #logged: "contact" | "lost" | null = null;
   #timer: Timer | null = null;
 
-  constructor(parts: LeasesParts) {
-    this.#parts = parts;
+  constructor(deps: LeasesDeps) {
+    this.#deps = deps;
   }
 
   /** The result of the last check. It is cached so that the append path doesn't read the clock. */
@@ -48,7 +48,7 @@ export class Leases {
     const wasValid = this.#isValid;
     this.check();
     this.#logChange(wasValid);
-    const { clock, quorumContactMs } = this.#parts;
+    const { clock, quorumContactMs } = this.#deps;
     const leftMs = LEASE_MS - quorumContactMs();
     const nextMs = this.#isValid ? Math.max(leftMs, 0) + LEASE_RESOLUTION_MS : LEASE_CHECK_MS;
     this.#timer = clock.after(nextMs, () => this.start());
@@ -56,13 +56,13 @@ export class Leases {
 
   /** Re-evaluates the leases. Called when the Raft state changes. */
   check(): void {
-    const isValid = this.#parts.quorumContactMs() <= LEASE_MS;
+    const isValid = this.#deps.quorumContactMs() <= LEASE_MS;
     if (isValid !== this.#isValid) this.#become(isValid);
   }
 
   /** Re-evaluates the leases after a metadata change, which may change the segments that they cover. */
   metadataChanged(): void {
-    const isValid = this.#parts.quorumContactMs() <= LEASE_MS;
+    const isValid = this.#deps.quorumContactMs() <= LEASE_MS;
     if (isValid || this.#isValid) this.#become(isValid);
   }
 
@@ -78,7 +78,7 @@ export class Leases {
    * lost whenever a voter is added.
    */
   #logChange(wasValid: boolean): void {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     if (this.#isValid) {
       if (this.#logged === "lost") {
         logger.log("info", "regained contact with the quorum");
@@ -92,6 +92,6 @@ export class Leases {
 
   #become(isValid: boolean): void {
     this.#isValid = isValid;
-    this.#parts.events?.emit({ kind: "refreshLease", isHeld: isValid });
+    this.#deps.events?.emit({ kind: "refreshLease", isHeld: isValid });
   }
 }

@@ -56,7 +56,7 @@ export class ReplicaStreams {
   /** Starts a stream to each of the `nodes`. */
   start(
     { clock, limits, link, random, turn, windowOf }: SegmentContext,
-    { nodes, ...segment }: Pick<FeedParts, "onCommitUnpropagated" | "target" | "writer"> & {
+    { nodes, ...segment }: Pick<FeedDeps, "onCommitUnpropagated" | "target" | "writer"> & {
       nodes: readonly number[];
     },
   ): void {
@@ -114,7 +114,7 @@ export class ReplicaStreams {
 }
 
 /** Dependencies of a {@link ReplicaFeed}. */
-export interface FeedParts {
+export interface FeedDeps {
   /** The follower's node id. */
   node: number;
   target: SegmentTarget;
@@ -168,12 +168,12 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   #isReading = false;
   /** Whether `wake` was called since the last log read. */
   #wasWoken = false;
-  readonly #parts: FeedParts;
+  readonly #deps: FeedDeps;
 
-  constructor(parts: FeedParts) {
-    this.#parts = parts;
-    this.#log = parts.writer.log;
-    this.#window = parts.window ?? new StreamWindow();
+  constructor(deps: FeedDeps) {
+    this.#deps = deps;
+    this.#log = deps.writer.log;
+    this.#window = deps.window ?? new StreamWindow();
   }
 
   start(): void {
@@ -214,7 +214,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#wasWoken = true;
     if (this.#isDue || !this.#isStreaming || this.#next === this.#log.endPosition) return;
     this.#isDue = true;
-    this.#parts.turn.add(this);
+    this.#deps.turn.add(this);
   }
 
   /** Called by {@link TurnTasks}. */
@@ -232,7 +232,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   /** Whether the follower has been sent the high watermark, or is currently unreachable. */
   get isCommitPropagated(): boolean {
-    return !this.#isStreaming || this.#sentCommitted === this.#parts.writer.committed.offset;
+    return !this.#isStreaming || this.#sentCommitted === this.#deps.writer.committed.offset;
   }
 
   /** Sends the high watermark, unless a request with records has already carried it. */
@@ -249,7 +249,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   /** Starts the stream of a new segment. It needs no probe, because the replica is empty. */
   #beginNew(): void {
     this.#isNew = false;
-    const connected = this.#parts.link.connected(this.#parts.node);
+    const connected = this.#deps.link.connected(this.#deps.node);
     if (connected === null) {
       this.#begin({ end: 0, durable: 0 });
       this.#reached = -1; // the follower wasn't probed
@@ -261,7 +261,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   #connect(): void {
     if (this.#isStopped) return;
-    const connected = this.#parts.link.connected(this.#parts.node);
+    const connected = this.#deps.link.connected(this.#deps.node);
     if (connected === null) this.#probe();
     // If the node is down, thousands of feeds are waiting for it. They share one wait, because retrying in each feed
     // would saturate a CPU core.
@@ -277,12 +277,12 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   async #probe(): Promise<void> {
     if (this.#isStopped) return;
     try {
-      const extent = await this.#parts.link.probe(this.#parts.node, this.#parts.target);
+      const extent = await this.#deps.link.probe(this.#deps.node, this.#deps.target);
       if (this.#isStopped) return;
       this.#isRejected = extent === "rejected";
       if (typeof extent !== "string") {
         this.#begin(extent);
-        this.#parts.writer.acknowledge(this.#parts.node, extent.durable);
+        this.#deps.writer.acknowledge(this.#deps.node, extent.durable);
         return this.#continue();
       }
     } catch {
@@ -292,7 +292,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   #retryAfterBackoff(): void {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     clock.after(BACKOFF.delayMs(++this.#failures, random), () => this.#connect());
   }
 
@@ -300,7 +300,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     const log = this.#log;
     if (end > log.endPosition) {
       throw new Error(
-        `node ${this.#parts.node} has ${end} records in ${log.name}, but the leader has only ${log.endPosition}`,
+        `node ${this.#deps.node} has ${end} records in ${log.name}, but the leader has only ${log.endPosition}`,
       );
     }
     this.#isStuck = durable === this.#reached;
@@ -311,7 +311,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#messages = this.#bytes = 0;
     this.#sentCommitted = 0;
     this.#isStreaming = true;
-    this.#parts.onCommitUnpropagated?.();
+    this.#deps.onCommitUnpropagated?.();
   }
 
   /** Restarts the stream after a backoff, because the follower may have missed records. */
@@ -325,7 +325,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   #continue(): void {
     while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
       if (!this.#window.hasCapacityFor(this)) return;
-      const run = this.#parts.tail.from(this.#next, this.#maxBytes);
+      const run = this.#deps.tail.from(this.#next, this.#maxBytes);
       if (run === null) return void this.#sendFromLog();
       this.#send({ bytes: run.bytes, count: run.count, entryCount: 0 });
     }
@@ -338,14 +338,14 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   get #maxBytes(): number {
-    return this.#isStuck ? 1 : this.#parts.messageBytes ?? MESSAGE_BYTES;
+    return this.#isStuck ? 1 : this.#deps.messageBytes ?? MESSAGE_BYTES;
   }
 
   async #sendFromLog(): Promise<void> {
     if (this.#isReading) return; // the read in progress continues the stream
     this.#isReading = true;
     this.#wasWoken = false;
-    this.#parts.writer.isAwaited = true;
+    this.#deps.writer.isAwaited = true;
     const epoch = this.#epoch;
     const wantedBytes = this.#maxBytes;
     this.#window.acquire(wantedBytes);
@@ -375,7 +375,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   #sendMessage(batch: RecordBatch): void {
-    const { link, node, target: { partition, segment }, writer } = this.#parts;
+    const { link, node, target: { partition, segment }, writer } = this.#deps;
     // ⛔ The high watermark and the transaction state at that offset must be sent in the same request.
     const { control: { transactions }, offset: committed } = writer.committed;
     // The listener doesn't reference the batch, because a few records could pin a large read buffer.
@@ -410,7 +410,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   #isLost(response: ReplicateResponse, end: number): boolean {
     this.#isRejected ||= response === "rejected";
     if (typeof response === "string") return true;
-    this.#parts.writer.acknowledge(this.#parts.node, response.durable);
+    this.#deps.writer.acknowledge(this.#deps.node, response.durable);
     if (response.durable > this.#reached) this.#isStuck = false;
     return response.end < end; // the follower is missing earlier records
   }

@@ -5,7 +5,7 @@ import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { TurnTasks } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { ReplicateResponse, StreamedBatch } from "../follower/mod.ts";
-import { type FeedParts, ReplicaFeed } from "./replica_feed.ts";
+import { type FeedDeps, ReplicaFeed } from "./replica_feed.ts";
 import { NO_CONTROL } from "../segment/mod.ts";
 import { TailBuffer } from "./replica_feed.ts";
 import { STREAMED_BYTES_MAX, StreamWindow } from "./stream_window.ts";
@@ -13,7 +13,7 @@ import { STREAMED_BYTES_MAX, StreamWindow } from "./stream_window.ts";
 const record = batchOf(new Uint8Array(10));
 
 /** The dependencies of a feed, with stubs for its writer and link. */
-interface Parts extends Omit<FeedParts, "random" | "link" | "node" | "target" | "writer"> {
+interface Deps extends Omit<FeedDeps, "random" | "link" | "node" | "target" | "writer"> {
   log: Log;
   connected: () => Promise<void> | null;
   probe: () => Promise<ReplicateResponse>;
@@ -22,10 +22,10 @@ interface Parts extends Omit<FeedParts, "random" | "link" | "node" | "target" | 
   onDurable: (position: number) => void;
 }
 
-function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }: Parts) {
+function feedOf({ committed, connected, log, onDurable, probe, send, ...deps }: Deps) {
   return new ReplicaFeed({
     random: NO_JITTER,
-    ...parts,
+    ...deps,
     node: 2,
     target: { partition: "t", segment: 1 },
     writer: {
@@ -81,7 +81,7 @@ Deno.test("ReplicaFeed sends records that reach the disk during a log read", asy
 });
 
 /** A feed of a new segment. `append` adds a record. */
-function newFeed(parts: Partial<Parts> = {}) {
+function newFeed(deps: Partial<Deps> = {}) {
   const clock = new SimClock();
   const tail = new TailBuffer(0, { capacityBytes: 1000 });
   const log = { endPosition: 0 };
@@ -103,7 +103,7 @@ function newFeed(parts: Partial<Parts> = {}) {
     },
     committed: () => 0,
     onDurable: () => {},
-    ...parts,
+    ...deps,
   });
   feed.start();
   const append = () => {

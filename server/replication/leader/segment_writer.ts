@@ -62,7 +62,7 @@ export type WriterContext = Pick<
 >;
 
 /** Per-segment dependencies of a {@link SegmentWriter}. */
-export interface SegmentWriterParts {
+export interface SegmentWriterDeps {
   partition: string;
   /** The segment's number, and the offset of its first message in the partition. */
   number: number;
@@ -110,7 +110,7 @@ export class SegmentWriter {
   #inFlight = 0;
   readonly log: Log;
   /** `null` if the segment has no followers. */
-  readonly #streams: SegmentWriterParts["streams"] | null;
+  readonly #streams: SegmentWriterDeps["streams"] | null;
   /** Maximum number of messages in the segment. {@link applyPutLimit} lowers it. */
   #entriesMax: number;
   #isBusy = false;
@@ -121,7 +121,7 @@ export class SegmentWriter {
   #endPosition: number;
   #timestampMsMax = -Infinity;
   #rollbacks = 0;
-  readonly #parts: SegmentWriterParts;
+  readonly #deps: SegmentWriterDeps;
   /** See {@link isSealedEarly}. */
   #isSealedEarly = false;
   /** Set on abandonment: when appends last made progress, or else the time of abandonment. */
@@ -133,26 +133,26 @@ export class SegmentWriter {
   #storeWaits: Set<() => void> | null = null;
   readonly #stalls = new StallDetector();
 
-  constructor(context: WriterContext, parts: SegmentWriterParts) {
-    this.log = parts.log;
+  constructor(context: WriterContext, deps: SegmentWriterDeps) {
+    this.log = deps.log;
     this.#context = context;
-    this.#parts = parts;
-    this.baseOffset = parts.baseOffset;
-    this.#streams = parts.replicas.length === 1 ? null : parts.streams;
-    this.#entriesMax = parts.limits.entries;
-    this.#endPosition = parts.log.endPosition;
-    this.#timestampMsMax = parts.timestampMsMax ?? -1;
-    this.#tracker = new CommitTracker<AcceptedAppend>(parts.replicas, {
-      position: parts.log.endPosition,
-      offset: parts.log.endOffset,
-      bytes: parts.log.payloadBytes,
-      control: parts.control,
+    this.#deps = deps;
+    this.baseOffset = deps.baseOffset;
+    this.#streams = deps.replicas.length === 1 ? null : deps.streams;
+    this.#entriesMax = deps.limits.entries;
+    this.#endPosition = deps.log.endPosition;
+    this.#timestampMsMax = deps.timestampMsMax ?? -1;
+    this.#tracker = new CommitTracker<AcceptedAppend>(deps.replicas, {
+      position: deps.log.endPosition,
+      offset: deps.log.endOffset,
+      bytes: deps.log.payloadBytes,
+      control: deps.control,
     });
   }
 
   /** Names the segment in errors. */
   get #name(): string {
-    return `segment ${this.#parts.number} of ${this.#parts.partition}`;
+    return `segment ${this.#deps.number} of ${this.#deps.partition}`;
   }
 
   get #isSoleReplica(): boolean {
@@ -241,12 +241,12 @@ export class SegmentWriter {
 
   get isFull(): boolean {
     return this.log.endOffset >= this.#entriesMax ||
-      this.log.payloadBytes >= this.#parts.limits.bytes;
+      this.log.payloadBytes >= this.#deps.limits.bytes;
   }
 
   /** Applies `NodeConfig.maxTextSegmentEntries`. Call it before appending values from `PUT`. */
   applyPutLimit(): void {
-    this.#entriesMax = Math.min(this.#entriesMax, this.#parts.limits.textEntries ?? Infinity);
+    this.#entriesMax = Math.min(this.#entriesMax, this.#deps.limits.textEntries ?? Infinity);
   }
 
   /**
@@ -290,7 +290,7 @@ export class SegmentWriter {
 
   /** Whether too few nodes have free space for this segment or its successor to accept appends. */
   get isClusterDiskFull(): boolean {
-    return this.#context.isClusterDiskFull(this.#parts.replicas.length);
+    return this.#context.isClusterDiskFull(this.#deps.replicas.length);
   }
 
   /**
@@ -299,14 +299,14 @@ export class SegmentWriter {
    * the partition has run out of segment numbers.
    */
   mustHaveCapacityFor(lengthBytes: number): void {
-    requireWritable(this.#parts.partition, this.#parts.number);
+    requireWritable(this.#deps.partition, this.#deps.number);
     if (
       this.#isSoleReplica || this.#context.diskSpace.mayFit(lengthBytes) || !this.isClusterDiskFull
     ) {
       return;
     }
     throw new DiskFullError(
-      `Too few nodes have free disk space for ${this.#parts.partition}. Nothing was appended; free disk space and retry.`,
+      `Too few nodes have free disk space for ${this.#deps.partition}. Nothing was appended; free disk space and retry.`,
     );
   }
 
@@ -456,7 +456,7 @@ export class SegmentWriter {
     const late = () =>
       new OutcomeUnknownError(
         `timed out after ${REQUEST_TIMEOUT_MS} ms waiting for a write quorum of ${this.#name} ` +
-          `(nodes ${this.#parts.replicas.join(", ")}): the outcome is unknown`,
+          `(nodes ${this.#deps.replicas.join(", ")}): the outcome is unknown`,
       );
     for (const next of this.#tracker.waiting) {
       if (next.deadlineMs < 0 || next.deadlineMs > nowMs) continue;
@@ -472,7 +472,7 @@ export class SegmentWriter {
    * @throws {OutcomeUnknownError} if the segment is abandoned meanwhile.
    */
   close(): Promise<void> {
-    if (!this.#isClosed) this.#parts.emit?.({ kind: "close" });
+    if (!this.#isClosed) this.#deps.emit?.({ kind: "close" });
     this.#isClosed = true;
     this.#closing ??= Promise.withResolvers();
     this.#maybeClosed();
@@ -487,7 +487,7 @@ export class SegmentWriter {
    */
   abandon(reason: string, end: SegmentEnd | null = null): void {
     if (this.#abandoned) return;
-    this.#parts.emit?.({ kind: "abandon" });
+    this.#deps.emit?.({ kind: "abandon" });
     this.#isClosed = true;
     this.#waitingSinceMs = reason === STALLED_DISK
       ? -Infinity
@@ -509,7 +509,7 @@ export class SegmentWriter {
     }
     for (const wake of this.#storeWaits ?? []) wake();
     this.#maybeClosed();
-    this.#parts.onAbandoned(this.#abandoned);
+    this.#deps.onAbandoned(this.#abandoned);
   }
 
   #maybeHandleStall(nowMs: number): void {
@@ -558,7 +558,7 @@ export class SegmentWriter {
     tracker.acknowledge(replica, position);
     const { committed } = tracker, { transactions } = committed.control;
     if (committed !== committedBefore) {
-      this.#parts.emit?.({ kind: "commit", length: committed.position });
+      this.#deps.emit?.({ kind: "commit", length: committed.position });
     } else if (replica !== this.#context.nodeId) return;
     for (let done = tracker.takeCompleted(); done !== null; done = tracker.takeCompleted()) {
       this.#succeed(done);
@@ -568,7 +568,7 @@ export class SegmentWriter {
       return;
     }
     const lastStableOffset = transactions.firstUnstableOffset ?? this.baseOffset + committed.offset;
-    this.#context.onReadable(this.#parts.partition, this.baseOffset + offset, lastStableOffset);
+    this.#context.onReadable(this.#deps.partition, this.baseOffset + offset, lastStableOffset);
   }
 
   /** @param control The new control state, if the batch starts with a control record. */
@@ -594,8 +594,8 @@ export class SegmentWriter {
     append.bytes = log.payloadBytes;
     if (append.hasMessages) this.#fullSinceMs = null;
     this.#tracker.appended(append);
-    this.#parts.emit?.({ kind: "append", position, batch });
-    if (!this.#isBusy) this.#parts.onBusy();
+    this.#deps.emit?.({ kind: "append", position, batch });
+    if (!this.#isBusy) this.#deps.onBusy();
     this.#isBusy = true;
     this.#streams?.append(position, batch);
     this.#inFlight++;
@@ -609,7 +609,7 @@ export class SegmentWriter {
     if (this.#abandoned !== null) return append.fail(new OutcomeUnknownError(this.#abandoned));
     this.#tracker.written(append);
     append.deadlineMs = Math.floor(this.#context.clock.nowMs()) + REQUEST_TIMEOUT_MS;
-    this.#parts.emit?.({ kind: "acknowledge", length: position });
+    this.#deps.emit?.({ kind: "acknowledge", length: position });
     this.#acknowledge(this.#context.nodeId, position);
     if (this.isAwaited) {
       this.isAwaited = false;
@@ -625,7 +625,7 @@ export class SegmentWriter {
       return append.fail(error);
     }
     this.#inFlight--;
-    this.#parts.emit?.({ kind: "takeBack", length: this.log.endPosition });
+    this.#deps.emit?.({ kind: "takeBack", length: this.log.endPosition });
     if (error instanceof DiskFullError) this.#context.diskSpace.rejectedLocally(append.lengthBytes);
     if (this.#isSoleReplica) {
       this.recordRollback();
@@ -665,9 +665,9 @@ export class SegmentWriter {
 
   #closeNow(): void {
     if (this.#isClosed) return;
-    this.#parts.emit?.({ kind: "close" });
+    this.#deps.emit?.({ kind: "close" });
     this.#isClosed = true;
-    this.#parts.onClosed();
+    this.#deps.onClosed();
   }
 
   #maybeClosed(): void {

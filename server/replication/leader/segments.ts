@@ -288,7 +288,7 @@ export class Segments {
         this.#open(partition);
       } else this.#opening.delete(name);
     };
-    const turn = this.#context.clock.turns.admit("takeover", OPENING_MS);
+    const turn = this.#context.clock.scheduler.admit("takeover", OPENING_MS);
     if (turn === undefined) open();
     else turn.then(open);
   }
@@ -303,7 +303,7 @@ export class Segments {
   async check(advice: PlacementAdvice): Promise<number> {
     const { clock, metadata } = this.#context;
     const names = metadata.state.partitions.keys();
-    await clock.turns.forEach(names, (name) => this.#checkLeader(name));
+    await clock.scheduler.forEach(names, (name) => this.#checkLeader(name));
     this.#retentionJob.retain((name) => this.#led.has(name));
     this.#context.rolloverJob.retain((name) => {
       const partition = metadata.state.partitions.get(name);
@@ -313,7 +313,7 @@ export class Segments {
     const isMetadataLarge = estimatedSnapshotBytes(metadata.state) >= METADATA_SOFT_LIMIT_BYTES;
     const seals: Promise<void>[] = [];
     let transferred = 0;
-    await clock.turns.forEach([...this.#led.keys()].reverse(), (name) => {
+    await clock.scheduler.forEach([...this.#led.keys()].reverse(), (name) => {
       const segment = this.#led.get(name);
       if (segment === undefined) return;
       const wasSealed = segment.isSealingLocally;

@@ -16,7 +16,7 @@ import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type NodeInfo, openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { wallStamp } from "../leader/mod.ts";
 import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
-import { recoverSegment, type RecoveryParts } from "./recovery.ts";
+import { recoverSegment, type RecoveryDeps } from "./recovery.ts";
 
 /** Delay of the check after a change, and the check interval while recoveries are pending, in milliseconds. */
 const CHECK_MS = 100;
@@ -65,7 +65,7 @@ const TEXTS = {
 } as const satisfies Record<string, AggregatedText>;
 
 /** Dependencies of {@link Failover}. */
-export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" | "onMayHaveLost"> {
+export interface FailoverDeps extends Omit<RecoveryDeps, "timers" | "stampMs" | "onMayHaveLost"> {
   clock: Clock;
   random: Random;
   jobs: BackgroundJobs;
@@ -88,7 +88,7 @@ interface Due {
 
 /** Starts and retries segment recoveries. Every node has one instance, which is active only on the Raft leader. */
 export class Failover {
-  readonly #parts: FailoverParts & RecoveryParts;
+  readonly #parts: FailoverDeps & RecoveryDeps;
   readonly #log: AggregatedLog<keyof typeof TEXTS>;
   /** Tracks failures per partition. */
   readonly #job: BackgroundJob;
@@ -109,7 +109,7 @@ export class Failover {
   #awaitsTurn = false;
   #isStopped = false;
 
-  constructor(parts: FailoverParts) {
+  constructor(parts: FailoverDeps) {
     const { clock } = parts;
     const stamp = new OncePerTurn(clock, () => wallStamp(clock));
     this.#parts = {
@@ -235,7 +235,7 @@ export class Failover {
     if (!this.#parts.isRaftLeader()) this.#due = [];
     while (this.#startable > 0 && !this.#awaitsTurn) {
       const count = Math.min(this.#startable, RECOVERY_BATCH_SIZE_MAX);
-      const turn = this.#parts.clock.turns.admit("takeover", count * BEGIN_MS);
+      const turn = this.#parts.clock.scheduler.admit("takeover", count * BEGIN_MS);
       this.#awaitsTurn = turn !== undefined;
       if (turn === undefined) this.#start(count);
       turn?.then(() => {

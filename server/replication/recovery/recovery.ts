@@ -40,7 +40,7 @@ export interface RecoveryLink {
 }
 
 /** Dependencies of a segment recovery. */
-export interface RecoveryParts {
+export interface RecoveryDeps {
   metadata: Metadata;
   link: RecoveryLink;
   placeNext: (partition: PartitionInfo) => Placement;
@@ -74,18 +74,18 @@ export interface SealDecision {
  *
  * @throws {UnavailableError} if too few replicas respond. The caller should retry.
  */
-export async function recoverSegment(parts: RecoveryParts, target: SegmentTarget): Promise<void> {
-  const { metadata } = parts;
-  emitterOf(parts.events, target)?.({ kind: "startRecovery" });
+export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget): Promise<void> {
+  const { metadata } = deps;
+  emitterOf(deps.events, target)?.({ kind: "startRecovery" });
   if (!await begin(metadata, target)) return;
   const partition = metadata.state.partitions.get(target.partition);
   const info = partition && openSegmentOf(partition);
   if (info?.number !== target.segment) return;
-  if (hasNoReplicaLeft(info, metadata)) return await seal(parts, target, NOTHING);
-  const responses = await fenceReplicas(parts, target, info);
+  if (hasNoReplicaLeft(info, metadata)) return await seal(deps, target, NOTHING);
+  const responses = await fenceReplicas(deps, target, info);
   // Another recovery may have sealed and dropped the segment as empty. Then no replica responds.
   if (metadata.state.isGone(target)) return;
-  await sealLongest(parts, target, { responses, ...replicaSetOf(info, metadata) });
+  await sealLongest(deps, target, { responses, ...replicaSetOf(info, metadata) });
 }
 
 /** A segment's replica set, and those of its replicas that will never respond. */
@@ -96,7 +96,7 @@ interface ReplicaSet {
 
 /** Chooses the length, copies the tail, and seals the segment. */
 async function sealLongest(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   target: SegmentTarget,
   segment: ReplicaSet & { responses: readonly NodeFenceResponse[] },
 ): Promise<void> {
@@ -108,24 +108,24 @@ async function sealLongest(
         `only ${responses.length} of ${replicas.length} replicas responded`,
     );
   }
-  emitterOf(parts.events, target)?.({
+  emitterOf(deps.events, target)?.({
     kind: "decide",
     answers: responses.map(({ node, length, isCertain }) => ({ node, length, isCertain })),
     length: decision.longest.length,
     mayHaveLost: decision.mayHaveLost,
   });
   try {
-    await copyTail(parts, target, { ...decision, ...copiesFor(decision, segment) });
+    await copyTail(deps, target, { ...decision, ...copiesFor(decision, segment) });
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
     // ⛔ Drop a corrupt tail only if the other responses include a quorum of certain replicas. That quorum proves that
     // the tail was never acknowledged.
     if (!isCorrupt || decideSeal(others, segment)?.mayHaveLost !== false) throw error;
-    return await sealLongest(parts, target, { ...segment, responses: others });
+    return await sealLongest(deps, target, { ...segment, responses: others });
   }
-  await seal(parts, target, decision);
-  if (decision.mayHaveLost) parts.onMayHaveLost?.(target, { entries: decision.longest.entries });
+  await seal(deps, target, decision);
+  if (decision.mayHaveLost) deps.onMayHaveLost?.(target, { entries: decision.longest.entries });
 }
 
 const NOTHING = {
@@ -227,12 +227,12 @@ async function begin(metadata: Metadata, target: SegmentTarget): Promise<boolean
 
 /** Fences all replicas concurrently. Waits only briefly for stragglers once a quorum has responded. */
 function fenceReplicas(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   target: SegmentTarget,
   info: SegmentInfo,
 ): Promise<NodeFenceResponse[]> {
   const responses: NodeFenceResponse[] = [];
-  const { replicas, permanentlyLost } = replicaSetOf(info, parts.metadata);
+  const { replicas, permanentlyLost } = replicaSetOf(info, deps.metadata);
   let left = replicas.length;
   return new Promise((resolve) => {
     const finish = () => {
@@ -240,18 +240,18 @@ function fenceReplicas(
       straggler?.cancel();
       resolve([...responses]);
     };
-    const limit = parts.timers.after(FENCE_TIMEOUT_MS, finish);
+    const limit = deps.timers.after(FENCE_TIMEOUT_MS, finish);
     let straggler: Timer | undefined;
     for (const node of replicas) {
-      parts.link.fence(node, target).then((response) => {
+      deps.link.fence(node, target).then((response) => {
         responses.push({ node, ...response });
         if (--left === 0) return finish();
         const decision = decideSeal(responses, { replicas, permanentlyLost });
         if (decision && !decision.mayHaveLost) {
-          straggler ??= parts.timers.after(STRAGGLER_MS, () => finish());
+          straggler ??= deps.timers.after(STRAGGLER_MS, () => finish());
         }
       }, (error) => {
-        parts.logger.log("debug", "failed to fence a replica", {
+        deps.logger.log("debug", "failed to fence a replica", {
           ...target,
           node,
           reason: error.message,
@@ -268,7 +268,7 @@ function fenceReplicas(
  * fail after it has responded.
  */
 async function copyTail(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   target: SegmentTarget,
   { responses, longest, copies, counts }: SealDecision & ReturnType<typeof copiesFor>,
 ): Promise<void> {
@@ -280,7 +280,7 @@ async function copyTail(
     const copying = responses.map(async ({ node, length }) => {
       try {
         if (length < longest.length) {
-          await parts.link.complete(node, target, { from: longest.node, end: longest.length });
+          await deps.link.complete(node, target, { from: longest.node, end: longest.length });
         }
         if (counts(node) && ++holders >= copies) resolve();
       } catch (error) {
@@ -297,14 +297,14 @@ async function copyTail(
 }
 
 async function seal(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   target: SegmentTarget,
   decision: SealDecision,
 ): Promise<void> {
-  const partition = parts.metadata.state.partitions.get(target.partition);
+  const partition = deps.metadata.state.partitions.get(target.partition);
   // The partition may have been deleted, and possibly recreated under the same name.
-  if (!partition || parts.metadata.state.isGone(target)) return;
-  const next = parts.placeNext(partition);
+  if (!partition || deps.metadata.state.isGone(target)) return;
+  const next = deps.placeNext(partition);
   const { longest } = decision;
   // ⛔ Clamp the cursor to the sealed end. The offsets of lost messages are reused, and `GET` would skip the new
   // messages.
@@ -326,10 +326,10 @@ async function seal(
     ...transactionsAtEnd(decision, partition),
     nextLeader: next.leader,
     nextReplicas: next.replicas,
-    sealedMs: parts.stampMs(),
+    sealedMs: deps.stampMs(),
     timestampMsMax: -1,
   };
-  emitterOf(parts.events, target)?.({
+  emitterOf(deps.events, target)?.({
     kind: "proposeSeal",
     count: command.count,
     length: command.length,
@@ -337,7 +337,7 @@ async function seal(
     mayHaveLost: command.mayHaveLost,
   });
   try {
-    await parts.metadata.propose(command);
+    await deps.metadata.propose(command);
   } catch (error) {
     if (!(error instanceof RejectedError)) throw error; // a rejection means that another recovery won
   }

@@ -21,7 +21,7 @@ const PROBE_BYTES_MIN = 64 * 1024;
 const PROBE_INTERVAL_MS = 500;
 
 /** Dependencies of {@link DiskSpace}. */
-export interface DiskSpaceParts {
+export interface DiskSpaceDeps {
   store: LogStore;
   clock: Clock;
   /** Notifies the other nodes. A full disk is announced repeatedly, since a node may have started in the meantime. */
@@ -31,7 +31,7 @@ export interface DiskSpaceParts {
 
 /** Owns the node's disk-full state. Segment writers and replicas report the outcome of their appends to it. */
 export class DiskSpace {
-  readonly #parts: DiskSpaceParts;
+  readonly #deps: DiskSpaceDeps;
   #isFull = false;
   /** Size of the largest append that the local disk has rejected. */
   #rejectedBytes = 0;
@@ -41,8 +41,8 @@ export class DiskSpace {
    */
   #tooLargeBytes = Infinity;
 
-  constructor(parts: DiskSpaceParts) {
-    this.#parts = parts;
+  constructor(deps: DiskSpaceDeps) {
+    this.#deps = deps;
   }
 
   /** Whether the local disk has rejected an append, and no probe has succeeded since. */
@@ -67,7 +67,7 @@ export class DiskSpace {
 
   /** Records that the local disk had no space for an append. The first call probes until space is free again. */
   async rejectedLocally(lengthBytes: number): Promise<void> {
-    const { clock, availability, logger } = this.#parts;
+    const { clock, availability, logger } = this.#deps;
     this.rejectedByReplicas(lengthBytes);
     this.#rejectedBytes = Math.max(this.#rejectedBytes, lengthBytes);
     if (this.#isFull) return;
@@ -87,7 +87,7 @@ export class DiskSpace {
 
   /** Runs a probe write. Also returns true if it fails for another reason, such as a closed log store. */
   async #hasCapacityFor(lengthBytes: number): Promise<boolean> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     try {
       const log = store.get(PROBE_LOG) ?? store.create(PROBE_LOG, { durability: "each" });
       await log.append(

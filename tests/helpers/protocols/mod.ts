@@ -27,7 +27,7 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     largeRequests: new MemoryPool(1e8, clock),
     partitionCount: () => 1,
     onOverBudget: () => {},
-    turns: clock.turns,
+    scheduler: clock.scheduler,
     reports: new SharedReports(clock),
     ...budgets,
   };

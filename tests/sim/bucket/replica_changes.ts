@@ -15,7 +15,7 @@ import { logNameOf, targetOf } from "../../../server/replication/segment/mod.ts"
 import type { Machine } from "../machine.ts";
 
 /** Dependencies of {@link ReplicaChanges}. */
-export interface ReplicaChangesParts {
+export interface ReplicaChangesDeps {
   /** Metadata after the last committed command. */
   readonly state: MetadataState;
   readonly machines: readonly Machine[];
@@ -28,19 +28,19 @@ export interface ReplicaChangesParts {
 export class ReplicaChanges {
   /** Number of replica removals that followed an addition beyond the replication factor. */
   moves = 0;
-  readonly #parts: ReplicaChangesParts;
+  readonly #deps: ReplicaChangesDeps;
   /** Segments whose last change was such an addition. */
   readonly #moving: WeakSet<SegmentInfo> = new WeakSet();
   /** The lowest replication factor that each topic has had. A removal may commit after the factor was raised. */
   readonly #factorsMin: Map<string, number> = new Map();
 
-  constructor(parts: ReplicaChangesParts) {
-    this.#parts = parts;
+  constructor(deps: ReplicaChangesDeps) {
+    this.#deps = deps;
   }
 
   /** Call it after a command has changed metadata. */
   onCommand(command: Command): void {
-    const { state } = this.#parts;
+    const { state } = this.#deps;
     for (const { name, replicationFactor } of state.topics.values()) {
       const before = this.#factorsMin.get(name) ?? Infinity;
       this.#factorsMin.set(name, Math.min(before, replicationFactor));
@@ -55,7 +55,7 @@ export class ReplicaChanges {
     if (this.#moving.delete(segment)) this.moves++;
     const factor = this.#factorsMin.get(partition.topic.name)!;
     for (const problem of this.#checkDrop(command, { factor, segment })) {
-      this.#parts.onFailure(
+      this.#deps.onFailure(
         `node ${command.node} drops ${partition.name}/${segment.number}, and ${problem}`,
       );
     }
@@ -65,7 +65,7 @@ export class ReplicaChanges {
     { node: dropped, partition }: { node: number; partition: string },
     { factor, segment }: { factor: number; segment: SegmentInfo },
   ): Iterable<string> {
-    const { machines, mayLoseNodes } = this.#parts, { length, replicas } = segment;
+    const { machines, mayLoseNodes } = this.#deps, { length, replicas } = segment;
     if (replicas.length < factor) yield `only the nodes ${replicas} keep it`;
     const name = logNameOf(targetOf(partition, segment));
     // The log store of a node that is down can't be inspected.

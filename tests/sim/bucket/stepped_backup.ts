@@ -6,7 +6,7 @@
  */
 
 import { BACKUP_RPC } from "../../../server/features/backup/backup_calls.ts";
-import { Backup, type BackupParts } from "../../../server/features/backup/mod.ts";
+import { Backup, type BackupDeps } from "../../../server/features/backup/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 
 /** The next step of the backup. */
@@ -23,14 +23,14 @@ export type StepListener = (step: Step) => Promise<unknown> | void;
 /** Returns a backup class whose steps each wait for the result of `onStep`. */
 export function steppedBackup(onStep: StepListener): typeof Backup {
   return class extends Backup {
-    constructor(parts: BackupParts) {
-      const { clock, metadata, nodeId: from, peers } = parts;
+    constructor(deps: BackupDeps) {
+      const { clock, metadata, nodeId: from, peers } = deps;
       const after = <T>(step: Step, work: () => Promise<T>) => {
         const waited = onStep(step);
         return waited ? waited.finally(() => turnOf(clock)).then(work) : work();
       };
       super({
-        ...parts,
+        ...deps,
         metadata: {
           get state() {
             return metadata.state;

@@ -37,7 +37,7 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 /** Dependencies of {@link QueueLoad}. */
-export interface QueueLoadParts {
+export interface QueueLoadDeps {
   readonly clock: SimClock;
   readonly machines: readonly Machine[];
   readonly random: SeededRandom;
@@ -48,7 +48,7 @@ export interface QueueLoadParts {
 /** Runs the producers, workers and operator of the queue workload in one simulation. */
 export class QueueLoad {
   readonly history: QueueHistory;
-  readonly #parts: QueueLoadParts;
+  readonly #deps: QueueLoadDeps;
   /** The wall-clock time at simulated time 0. The scenario injects no clock skew. */
   readonly #zeroMs: number;
   readonly #leaders: Map<string, number> = new Map();
@@ -58,14 +58,14 @@ export class QueueLoad {
   #isCalm = false;
   #isOver = false;
 
-  constructor(parts: QueueLoadParts) {
-    this.#parts = parts;
-    this.#zeroMs = parts.clock.wallMs() - parts.clock.nowMs();
-    this.history = new QueueHistory(parts.onFailure);
+  constructor(deps: QueueLoadDeps) {
+    this.#deps = deps;
+    this.#zeroMs = deps.clock.wallMs() - deps.clock.nowMs();
+    this.history = new QueueHistory(deps.onFailure);
   }
 
   async register(): Promise<void> {
-    const broker = this.#parts.machines[0]!.node!.broker, { queues } = broker;
+    const broker = this.#deps.machines[0]!.node!.broker, { queues } = broker;
     const configure = (name: string, settings: Record<string, string>) =>
       queues.configure(
         name,
@@ -86,17 +86,17 @@ export class QueueLoad {
   }
 
   start(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const repeat = (
       name: string,
       pauseMs: number,
       work: (random: SeededRandom) => Promise<unknown>,
     ) => {
-      const random = this.#parts.random.fork(name);
+      const random = this.#deps.random.fork(name);
       const run = async () => {
         for (; !this.#isOver; await sleep(clock, random.between(0, pauseMs))) await work(random);
       };
-      this.#running.push(run().catch((error) => this.#parts.onFailure(`${name}: ${error.stack}`)));
+      this.#running.push(run().catch((error) => this.#deps.onFailure(`${name}: ${error.stack}`)));
     };
     for (let worker = 1; worker <= WORKERS; worker++) {
       repeat(`worker${worker}`, 20, (random) => this.#work(`worker${worker}`, random));
@@ -133,19 +133,19 @@ export class QueueLoad {
       ? command.nextLeader
       : 0;
     if (topic === WORK.topic && (leader === 0 || leader !== this.#leaders.get(command.partition))) {
-      this.history.leaderChanged(index, this.#parts.clock.nowMs());
+      this.history.leaderChanged(index, this.#deps.clock.nowMs());
     }
     if (command.kind === "sealSegment") this.#leaders.set(command.partition, command.nextLeader);
   }
 
   /** Calls a random running node. Returns `null` if the call fails or times out. */
   async #call<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T | null> {
-    const { clock, machines } = this.#parts;
+    const { clock, machines } = this.#deps;
     const { isPaused, node } = random.pick(machines);
     if (node === null || isPaused) return null;
     const made = Promise.try(call, node.broker).catch((error) => {
       if (error instanceof TypeError || error.name === "AssertionError") {
-        this.#parts.onFailure(error.stack);
+        this.#deps.onFailure(error.stack);
       }
       return null;
     });
@@ -158,7 +158,7 @@ export class QueueLoad {
     for (const [offset, dueMs] of duesMs.entries()) {
       const after = ENCODER.encode(`${Math.ceil(this.#zeroMs + dueMs)}`);
       const headers = dueMs === 0 ? [] : [{ name: "deliver-after", value: after }];
-      const timestampMs = Math.round(this.#parts.clock.wallMs());
+      const timestampMs = Math.round(this.#deps.clock.wallMs());
       writer.add({ offset, timestampMs, key: null, value: ENCODER.encode(`${dueMs}`), headers });
     }
     return writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
@@ -166,7 +166,7 @@ export class QueueLoad {
 
   async #produce(random: SeededRandom): Promise<void> {
     if (this.#isCalm) return;
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     const partition = random.below(PARTITIONS);
     const duesMs = Array.from(
       { length: 1 + random.below(4) },
@@ -183,7 +183,7 @@ export class QueueLoad {
   }
 
   async #work(name: string, random: SeededRandom): Promise<void> {
-    const { clock, transcript } = this.#parts;
+    const { clock, transcript } = this.#deps;
     const askedMs = clock.nowMs(), holder = `${name} ${askedMs}`;
     const leaseMs = this.#isCalm ? 2000 : random.pick([150, 600, 2000]);
     const wanted = { ...wantedOf(WORK, holder), count: 1 + random.below(4), leaseMs };
@@ -206,7 +206,7 @@ export class QueueLoad {
     delivery: Delivery,
     { holder, leaseMs, random }: { holder: string; leaseMs: number; random: SeededRandom },
   ): Promise<void> {
-    const { clock, transcript } = this.#parts, { history } = this;
+    const { clock, transcript } = this.#deps, { history } = this;
     const { attempt, offset: first, partition } = delivery;
     const say = async (action: Acknowledgement["action"], ms?: number) => {
       const said = [{ first, end: first + 1, holder, action, ms }];
@@ -250,7 +250,7 @@ export class QueueLoad {
 
   /** Waits after the faults until all messages are acknowledged. Returns the violations. */
   async finish(): Promise<string[]> {
-    const { clock } = this.#parts, random = this.#parts.random.fork("checker");
+    const { clock } = this.#deps, random = this.#deps.random.fork("checker");
     const reportOf = async (name: typeof WORK) => {
       for (;; await sleep(clock, PAUSE_MS)) {
         const [report] = await this.#call(random, ({ queues }) => queues.reports([name])) ?? [];

@@ -60,7 +60,7 @@ export async function workerCluster(
     const ownClock: Clock = {
       nowMs: () => clock.nowMs(),
       wallMs: () => clock.wallMs(),
-      turns: clock.turns,
+      scheduler: clock.scheduler,
       after: (delayMs, task) => clock.after(delayMs, () => isAlive && task()),
       soon: (task) => clock.soon(() => isAlive && task()),
     };

@@ -29,7 +29,7 @@ const RETRIED: ReadonlySet<number> = new Set([
 ]);
 
 /** Dependencies that all transactional clients share. */
-export interface TransactionParts {
+export interface TransactionDeps {
   readonly clock: SimClock;
   readonly network: SimNetwork;
   readonly hosts: readonly string[];
@@ -60,13 +60,13 @@ export class Caller {
   rack = "";
   /** The host for the next connection that needs no specific node. If `null`, a random host. */
   #preferredHost: string | null = null;
-  readonly #parts: TransactionParts;
+  readonly #deps: TransactionDeps;
   readonly #random: SeededRandom;
   readonly #clients: Map<"any" | "coordinator", Promise<SimKafkaClient>> = new Map();
 
-  constructor(name: string, parts: TransactionParts, random: SeededRandom) {
+  constructor(name: string, deps: TransactionDeps, random: SeededRandom) {
     this.name = name;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#random = random;
   }
 
@@ -80,7 +80,7 @@ export class Caller {
     to: "any" | "coordinator",
     ask: (client: SimKafkaClient) => Promise<T>,
   ): Promise<T> {
-    const { clock, isCalm, onResponse } = this.#parts;
+    const { clock, isCalm, onResponse } = this.#deps;
     for (;; await sleep(clock, this.#random.between(0, 2 * RETRY_MS))) {
       const response = await this.#connected(to).then((client) => {
         const isLost = !isCalm() && this.#random.chance(LOSS_CHANCE);
@@ -110,14 +110,14 @@ export class Caller {
   }
 
   async #connect(to: "any" | "coordinator"): Promise<SimKafkaClient> {
-    const first = this.#preferredHost ?? this.#random.pick(this.#parts.hosts);
+    const first = this.#preferredHost ?? this.#random.pick(this.#deps.hosts);
     this.#preferredHost = null;
-    const client = await SimKafkaClient.connect(this.#parts, this.name, first);
+    const client = await SimKafkaClient.connect(this.#deps, this.name, first);
     if (to === "any") return client;
     const { host } = await client.ask("FindCoordinator", 2, { key: this.name, keyType: 1 })
       .finally(() => client.close());
     if (host === "") throw new Error("there is no coordinator now");
-    return await SimKafkaClient.connect(this.#parts, this.name, host);
+    return await SimKafkaClient.connect(this.#deps, this.name, host);
   }
 
   /** Performs one `read_committed` fetch. */
@@ -135,12 +135,12 @@ export class Caller {
     }
     const { messages, nextOffset: to } = found;
     if (to > from && to > found.lastStableOffset) {
-      this.#parts.onFailure(
+      this.#deps.onFailure(
         `${this.name} got ${partition} up to ${to}, and its stable end is ${found.lastStableOffset}`,
       );
     }
     const reading = { reader: this.name, partition, from, to, messages };
-    this.#parts.history.read(reading);
+    this.#deps.history.read(reading);
     return { ...reading, lastStableOffset: found.lastStableOffset };
   }
 

@@ -11,7 +11,7 @@ import { sleep } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import type { SimKafkaClient } from "../kafka_client.ts";
 import type { SeededRandom } from "../world/mod.ts";
-import { Caller, NonRetriableError, type TransactionParts } from "./caller.ts";
+import { Caller, NonRetriableError, type TransactionDeps } from "./caller.ts";
 import type { Job } from "./history.ts";
 
 /** The coordinator aborts a transaction after this time. */
@@ -41,7 +41,7 @@ export function offsetPartitionOf({ outputs, source }: Job): string {
 /** One instance of a copy job. `TransactionLoad` starts and replaces the instances. */
 export class Copier {
   readonly #job: Job;
-  readonly #parts: TransactionParts;
+  readonly #deps: TransactionDeps;
   readonly #random: SeededRandom;
   readonly #caller: Caller;
   readonly #transactionalId: string;
@@ -53,13 +53,13 @@ export class Copier {
 
   constructor(
     job: Job,
-    parts: TransactionParts,
+    deps: TransactionDeps,
     { name, random }: { name: string; random: SeededRandom },
   ) {
     this.#job = job;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#random = random;
-    this.#caller = new Caller(name, parts, random);
+    this.#caller = new Caller(name, deps, random);
     // The same id fences the previous instance. With a different id, only the group fences it.
     this.#transactionalId = `${job.name}-${random.below(2)}`;
     this.#isOldProtocol = random.chance(0.5);
@@ -67,7 +67,7 @@ export class Copier {
 
   /** Resolves when the instance is fenced, stops at random, or `isOver` returns true between two transactions. */
   async run(isOver: () => boolean): Promise<void> {
-    const { clock, onFailure, thinkMsMax } = this.#parts;
+    const { clock, onFailure, thinkMsMax } = this.#deps;
     try {
       await this.#init();
       await this.#join();
@@ -131,13 +131,13 @@ export class Copier {
 
   /** Runs one transaction. Returns the input offset after it, or `null` if the instance stops. */
   async #copy(position: number): Promise<number | null> {
-    const { clock, history, isCalm } = this.#parts;
+    const { clock, history, isCalm } = this.#deps;
     const random = this.#random;
     const { inputs, next } = await this.#read(position);
     if (inputs.length === 0) return next;
     const attempt = history.begin();
     const values = inputs.map((input) => `${this.#job.name} ${attempt.number} ${input}`);
-    const isBrief = !this.#parts.isBackground && random.chance(0.3);
+    const isBrief = !this.#deps.isBackground && random.chance(0.3);
     const outputs = [...this.#job.outputs, ...isBrief ? [BRIEF_TOPIC] : []];
     const plan = isCalm() ? 1 : random.between(0, 1);
     if (this.#isOldProtocol) await this.#addPartitions(outputs);
@@ -220,7 +220,7 @@ export class Copier {
         return producedBatch({ values, producerId, epoch, sequence, isTransactional: true });
       });
     const send = async (client: SimKafkaClient, records: Uint8Array, at: number) => {
-      if (at > 0) await sleep(this.#parts.clock, this.#random.between(0, 4));
+      if (at > 0) await sleep(this.#deps.clock, this.#random.between(0, 4));
       const { responses } = await client.ask("Produce", this.#isOldProtocol ? 9 : 12, {
         transactionalId: this.#transactionalId,
         acks: -1,

@@ -11,7 +11,7 @@ import { producedBatch } from "../../helpers/records/mod.ts";
 import { readPage } from "../http_client.ts";
 import type { TopicAdmin } from "../topic_admin.ts";
 import type { SeededRandom } from "../world/mod.ts";
-import { Caller, NonRetriableError, type TransactionParts } from "./caller.ts";
+import { Caller, NonRetriableError, type TransactionDeps } from "./caller.ts";
 import { BRIEF_TOPIC, Copier, offsetPartitionOf, TRANSACTION_TIMEOUT_MS } from "./copier.ts";
 import { type Job, type ObservedMessage, PLAIN_VALUE, TransactionHistory } from "./history.ts";
 
@@ -40,7 +40,7 @@ const PAUSE_MS = 100;
 /** Runs the transactional clients of one simulation, and checks their results. */
 export class TransactionLoad {
   readonly history: TransactionHistory;
-  readonly #parts: TransactionParts;
+  readonly #deps: TransactionDeps;
   readonly #random: SeededRandom;
   /** The highest last stable offset that a client has received, by partition. */
   readonly #stableEnds: Map<string, number> = new Map();
@@ -54,13 +54,13 @@ export class TransactionLoad {
   #isOver = false;
   #running = 0;
 
-  constructor(parts: Omit<TransactionParts, "history" | "isCalm">, random: SeededRandom) {
-    this.history = new TransactionHistory(parts.onFailure);
-    this.#parts = { ...parts, history: this.history, isCalm: () => this.#isCalm };
+  constructor(deps: Omit<TransactionDeps, "history" | "isCalm">, random: SeededRandom) {
+    this.history = new TransactionHistory(deps.onFailure);
+    this.#deps = { ...deps, history: this.history, isCalm: () => this.#isCalm };
     this.#random = random;
-    this.#jobs = parts.isBackground ? JOBS.slice(0, 1) : JOBS;
+    this.#jobs = deps.isBackground ? JOBS.slice(0, 1) : JOBS;
     this.#outputs = [...new Set(this.#jobs.flatMap(({ outputs }) => outputs))];
-    this.#partitions = parts.isBackground ? this.#outputs : [...this.#outputs, BRIEF_TOPIC];
+    this.#partitions = deps.isBackground ? this.#outputs : [...this.#outputs, BRIEF_TOPIC];
   }
 
   /** Number of clients that are still running. */
@@ -71,13 +71,13 @@ export class TransactionLoad {
   async register(admin: TopicAdmin): Promise<void> {
     this.#admin = admin;
     await admin.register(this.#outputs.at(-1)!);
-    if (!this.#parts.isBackground) await admin.register(BRIEF_TOPIC, BRIEF_SETTINGS);
+    if (!this.#deps.isBackground) await admin.register(BRIEF_TOPIC, BRIEF_SETTINGS);
   }
 
   start(): void {
     for (const job of this.#jobs) this.#begin(job.name, (random) => this.#keepRunning(job, random));
     this.#begin("kafka", (random) => this.#readAsKafkaClient(random));
-    if (this.#parts.isBackground) return;
+    if (this.#deps.isBackground) return;
     this.#begin("rack", (random) => this.#readInZone(random));
     this.#begin("http", (random) => this.#readByHttp(random));
     this.#begin("ends", (random) => this.#watchStableEnds(random));
@@ -102,7 +102,7 @@ export class TransactionLoad {
   #begin(name: string, work: (random: SeededRandom) => Promise<void>): Promise<void> {
     this.#running++;
     return work(this.#random.fork(name))
-      .catch((error) => this.#parts.onFailure(`${name} ends: ${error.stack}`))
+      .catch((error) => this.#deps.onFailure(`${name} ends: ${error.stack}`))
       .finally(() => this.#running--);
   }
 
@@ -111,11 +111,11 @@ export class TransactionLoad {
       const name = `${job.name}${count}`;
       const ended = this.#begin(
         name,
-        (random) => new Copier(job, this.#parts, { name, random }).run(() => this.#isOver),
+        (random) => new Copier(job, this.#deps, { name, random }).run(() => this.#isOver),
       );
-      await Promise.race([ended, sleep(this.#parts.clock, random.between(0, TAKEOVER_MS_MAX))]);
+      await Promise.race([ended, sleep(this.#deps.clock, random.between(0, TAKEOVER_MS_MAX))]);
       if (this.#isCalm) await ended;
-      await sleep(this.#parts.clock, random.between(0, PAUSE_MS));
+      await sleep(this.#deps.clock, random.between(0, PAUSE_MS));
     }
   }
 
@@ -131,12 +131,12 @@ export class TransactionLoad {
       const isAgain = partition !== BRIEF_TOPIC && random.chance(0.3);
       const to = await read(partition, isAgain ? random.below(place + 1) : place);
       if (!isAgain) places.set(partition, to);
-      await sleep(this.#parts.clock, random.between(0, 2 * this.#parts.thinkMsMax));
+      await sleep(this.#deps.clock, random.between(0, 2 * this.#deps.thinkMsMax));
     }
   }
 
   async #readAsKafkaClient(random: SeededRandom): Promise<void> {
-    const caller = new Caller("kafka", this.#parts, random);
+    const caller = new Caller("kafka", this.#deps, random);
     await this.#readAll(random, async (partition, from) => {
       if (random.chance(0.1)) caller.close("any");
       const limits = { maxBytes: random.pick([1, 300, 10_000]), waitMs: random.pick([0, 50]) };
@@ -150,7 +150,7 @@ export class TransactionLoad {
 
   /** Runs a consumer with `client.rack`. No follower may report an end below one that a client received earlier. */
   async #readInZone(random: SeededRandom): Promise<void> {
-    const caller = new Caller("rack", this.#parts, random);
+    const caller = new Caller("rack", this.#deps, random);
     await this.#readAll(random, async (partition, from) => {
       if (partition === BRIEF_TOPIC) return from;
       if (caller.rack === "" || random.chance(0.1)) caller.rack = random.pick(ZONES);
@@ -158,7 +158,7 @@ export class TransactionLoad {
       const limits = { maxBytes: random.pick([1, 10_000]), waitMs: random.pick([0, 50]) };
       const { lastStableOffset, to } = await caller.read(partition, from, limits);
       if (to === from && lastStableOffset === from && from < known) {
-        this.#parts.onFailure(`rack was told that ${partition} ends at ${from}, not at ${known}`);
+        this.#deps.onFailure(`rack was told that ${partition} ends at ${from}, not at ${known}`);
       }
       return to;
     });
@@ -167,10 +167,10 @@ export class TransactionLoad {
 
   /** Reads over HTTP, where the node filters aborted messages. */
   async #readByHttp(random: SeededRandom): Promise<void> {
-    const { clock, history, hosts } = this.#parts;
+    const { clock, history, hosts } = this.#deps;
     await this.#readAll(random, async (partition, from) => {
       const request = { partition, offset: from, count: 1 + random.below(20) };
-      const page = readPage(this.#parts, request, random.pick(hosts)).catch(() => null);
+      const page = readPage(this.#deps, request, random.pick(hosts)).catch(() => null);
       const messages = await Promise.race([page, sleep(clock, LATE_MS_MAX)]);
       if (!messages?.length) return from;
       const to = messages.at(-1)![0] + 1;
@@ -181,26 +181,26 @@ export class TransactionLoad {
 
   /** Checks that the last stable offset never decreases, on any node. */
   async #watchStableEnds(random: SeededRandom): Promise<void> {
-    const caller = new Caller("ends", this.#parts, random);
+    const caller = new Caller("ends", this.#deps, random);
     while (!this.#isOver) {
       const partition = random.pick(PARTITIONS);
       const before = this.#stableEnds.get(partition) ?? 0;
       const lastStableOffset = await caller.offset(partition, "stable");
       if (lastStableOffset < before) {
-        this.#parts.onFailure(
+        this.#deps.onFailure(
           `the stable end of ${partition} is ${lastStableOffset}, and was ${before}`,
         );
       }
       this.#stableEnds.set(partition, lastStableOffset);
       if (random.chance(0.2)) caller.close("any");
-      await sleep(this.#parts.clock, random.between(0, 2 * this.#parts.thinkMsMax));
+      await sleep(this.#deps.clock, random.between(0, 2 * this.#deps.thinkMsMax));
     }
     caller.close("any");
   }
 
   /** Fills segments while transactions are open, so that retention deletes their first messages. */
   async #appendPlain(random: SeededRandom): Promise<void> {
-    const caller = new Caller("plain", this.#parts, random);
+    const caller = new Caller("plain", this.#deps, random);
     const records = producedBatch({ values: Array(4).fill(PLAIN_VALUE) });
     while (!this.#isOver) {
       await caller.call("append", "any", (client) => client.produce(BRIEF_TOPIC, records)).catch(
@@ -208,26 +208,26 @@ export class TransactionLoad {
           if (error.code !== ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) throw error;
         },
       );
-      await sleep(this.#parts.clock, random.between(0, 5 * PAUSE_MS));
+      await sleep(this.#deps.clock, random.between(0, 5 * PAUSE_MS));
     }
     caller.close("any");
   }
 
   /** Deletes and recreates a topic during transactions. */
   async #recreate(random: SeededRandom): Promise<void> {
-    await sleep(this.#parts.clock, random.between(0, 3 * TAKEOVER_MS_MAX));
+    await sleep(this.#deps.clock, random.between(0, 3 * TAKEOVER_MS_MAX));
     if (this.#isCalm) return;
     // A deletion without a response could execute after the next creation.
-    if (!await this.#admin!.delete(BRIEF_TOPIC)) await sleep(this.#parts.clock, LATE_MS_MAX);
+    if (!await this.#admin!.delete(BRIEF_TOPIC)) await sleep(this.#deps.clock, LATE_MS_MAX);
     await this.#admin!.register(BRIEF_TOPIC, BRIEF_SETTINGS);
   }
 
   /** Resolves when no transaction is open in any partition. Call it after all clients have stopped. */
   async settle(): Promise<void> {
-    const caller = new Caller("settler", this.#parts, this.#random.fork("settler"));
+    const caller = new Caller("settler", this.#deps, this.#random.fork("settler"));
     for (const partition of this.#partitions) {
       while (await caller.offset(partition, "stable") < await caller.offset(partition, "end")) {
-        await sleep(this.#parts.clock, PAUSE_MS);
+        await sleep(this.#deps.clock, PAUSE_MS);
       }
     }
     caller.close("any");
@@ -235,7 +235,7 @@ export class TransactionLoad {
 
   /** Reads all partitions, and returns the violations. Call it after all transactions have completed. */
   async check(): Promise<string[]> {
-    const caller = new Caller("checker", this.#parts, this.#random.fork("checker"));
+    const caller = new Caller("checker", this.#deps, this.#random.fork("checker"));
     const positions = new Map<string, number>();
     for (const job of this.#jobs) {
       positions.set(job.name, await caller.position(job.name, offsetPartitionOf(job)));

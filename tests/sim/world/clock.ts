@@ -31,7 +31,7 @@ interface Event extends Timer {
  * If a task throws, the step that ran it throws the same error.
  */
 export class SimClock implements Clock {
-  readonly turns: Scheduler = new Scheduler(this);
+  readonly scheduler: Scheduler = new Scheduler(this);
   #nowMs = 0;
   #wallOffsetMs = WALL_START_MS;
   #order = 0;

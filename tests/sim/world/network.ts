@@ -363,7 +363,7 @@ class SimListener implements Listener {
   }
 }
 
-interface SimStreamParts {
+interface SimStreamDeps {
   client: string;
   server: string;
   clientRemote: string;
@@ -377,26 +377,26 @@ interface SimStreamParts {
 
 /** One connection: two pipes, and one endpoint for each program. */
 class SimStream {
-  readonly #parts: SimStreamParts;
+  readonly #deps: SimStreamDeps;
   readonly clientEnd: SimConnection;
   readonly serverEnd: SimConnection;
 
-  constructor(parts: SimStreamParts) {
-    this.#parts = parts;
-    const { toServer, toClient, clientRemote, isDirect, serverRemote } = parts;
+  constructor(deps: SimStreamDeps) {
+    this.#deps = deps;
+    const { toServer, toClient, clientRemote, isDirect, serverRemote } = deps;
     const both = { isDirect, onClose: () => this.#maybeGone() };
     this.clientEnd = new SimConnection(clientRemote, { ...both, out: toServer, in: toClient });
     this.serverEnd = new SimConnection(serverRemote, { ...both, out: toClient, in: toServer });
     // A reset always affects both directions.
     toServer.onReset = (reason) => {
       toClient.reset(reason);
-      parts.onNodeDown();
+      deps.onNodeDown();
     };
     toClient.onReset = (reason) => toServer.reset(reason);
   }
 
   goes(from: string, to: string): boolean {
-    return this.#parts.client === from && this.#parts.server === to;
+    return this.#deps.client === from && this.#deps.server === to;
   }
 
   joins(a: string, b: string): boolean {
@@ -404,17 +404,17 @@ class SimStream {
   }
 
   reset(reason: string): void {
-    this.#parts.toServer.reset(reason);
+    this.#deps.toServer.reset(reason);
   }
 
   wake(): void {
-    this.#parts.toServer.wake();
-    this.#parts.toClient.wake();
+    this.#deps.toServer.wake();
+    this.#deps.toClient.wake();
   }
 
   /** The program on `host` has died without closing the connection. */
   abandon(host: string, options: { tellPeer: boolean }): void {
-    const { client, server, toServer, toClient } = this.#parts;
+    const { client, server, toServer, toClient } = this.#deps;
     if (client !== host && server !== host) return;
     const outgoing = client === host ? toServer : toClient;
     const incoming = client === host ? toClient : toServer;
@@ -425,11 +425,11 @@ class SimStream {
   }
 
   #maybeGone(): void {
-    if (this.clientEnd.closed && this.serverEnd.closed) this.#parts.onNodeDown();
+    if (this.clientEnd.closed && this.serverEnd.closed) this.#deps.onNodeDown();
   }
 }
 
-interface SimConnectionParts extends Pick<SimStreamParts, "isDirect"> {
+interface SimConnectionDeps extends Pick<SimStreamDeps, "isDirect"> {
   out: Pipe;
   in: Pipe;
   onClose: () => void;
@@ -437,10 +437,10 @@ interface SimConnectionParts extends Pick<SimStreamParts, "isDirect"> {
 
 class SimConnection implements Connection, DirectConnection {
   readonly remote: string;
-  readonly #pipes: SimConnectionParts;
+  readonly #pipes: SimConnectionDeps;
   closed = false;
 
-  constructor(remote: string, pipes: SimConnectionParts) {
+  constructor(remote: string, pipes: SimConnectionDeps) {
     this.remote = remote;
     this.#pipes = pipes;
   }

@@ -99,7 +99,7 @@ export class S3Error extends ObjectStoreError {
 }
 
 /** Dependencies of {@link S3Client}. */
-export interface S3ClientParts {
+export interface S3ClientDeps {
   environment: Environment;
   clock: Clock;
 }
@@ -116,14 +116,14 @@ interface Route {
 export class S3Client {
   readonly #random = new RealRandom();
   readonly #bucket: string;
-  readonly #parts: S3ClientParts;
+  readonly #deps: S3ClientDeps;
   #route: Promise<Route> | null = null;
   /** The server's clock minus the local one. Updated only if the skew exceeds `SKEW_MS_MAX`. */
   #skewMs = 0;
 
-  constructor(bucket: string, parts: S3ClientParts) {
+  constructor(bucket: string, deps: S3ClientDeps) {
     this.#bucket = bucket;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Returns the settings, which are read only once. @throws {ObjectStoreError} if one is invalid. */
@@ -133,7 +133,7 @@ export class S3Client {
 
   /** Sends a request with retries, and returns a successful response. @throws {S3Error | ObjectStoreError} */
   async send(request: S3Request): Promise<S3Response> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const what = `${request.method} s3://${this.#bucket}/${request.key}`;
     const route = await (this.#route ??= this.#findRoute());
     const endMs = clock.nowMs() + ATTEMPTS_MS_MAX;
@@ -170,12 +170,12 @@ export class S3Client {
   }
 
   #serverMs(): number {
-    return this.#parts.clock.wallMs() + this.#skewMs;
+    return this.#deps.clock.wallMs() + this.#skewMs;
   }
 
   async #findRoute(): Promise<Route> {
     try {
-      const { clock, environment } = this.#parts;
+      const { clock, environment } = this.#deps;
       const settings = await readSettings(environment), { region } = settings;
       const transport = new Transport(settings.caBundle);
       const credentials = new CredentialSource({ clock, environment, region, transport });
@@ -204,7 +204,7 @@ export class S3Client {
     { credentials, route }: { route: Route; credentials: Credentials },
   ): Promise<S3Response> {
     const { body, headers = {}, method, workMs = 0 } = request;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const signedRequest = await new AwsV4Signer({
       ...credentials,
       method,

@@ -34,7 +34,7 @@ export interface Credentials {
 }
 
 /** Dependencies of {@link CredentialSource}. */
-export interface CredentialSourceParts {
+export interface CredentialSourceDeps {
   environment: Environment;
   clock: Pick<Clock, "nowMs" | "after">;
   transport: Transport;
@@ -46,7 +46,7 @@ type Provider = () => Promise<Credentials>;
 
 /** Owns the SDK's credential provider for one `S3Client`. */
 export class CredentialSource {
-  readonly #parts: CredentialSourceParts;
+  readonly #deps: CredentialSourceDeps;
   #provider: Provider | null = null;
   /** Concurrent requests share one lookup. */
   #lookup: Promise<Credentials> | null = null;
@@ -54,13 +54,13 @@ export class CredentialSource {
   #failure: { error: unknown; endMs: number } | null = null;
   #hungLookups = 0;
 
-  constructor(parts: CredentialSourceParts) {
-    this.#parts = parts;
+  constructor(deps: CredentialSourceDeps) {
+    this.#deps = deps;
   }
 
   /** Returns valid credentials. @throws {ObjectStoreError} `denied` */
   async get(): Promise<Credentials> {
-    const { clock, environment } = this.#parts;
+    const { clock, environment } = this.#deps;
     // As in the AWS CLI, these take precedence over AWS_PROFILE. They do not need the SDK.
     const accessKeyId = environment("AWS_ACCESS_KEY_ID");
     if (accessKeyId) {
@@ -79,7 +79,7 @@ export class CredentialSource {
 
   /** Handles rejected credentials. Returns whether different ones are now available, as after a key rotation. */
   async replace(rejected: Credentials): Promise<boolean> {
-    const { clock, environment } = this.#parts;
+    const { clock, environment } = this.#deps;
     if (environment("AWS_ACCESS_KEY_ID")) return false;
     // Limit the lookups, because the usual cause is a missing permission that new credentials do not fix.
     if (clock.nowMs() >= this.#replacement.startMs + REPLACE_MS) {
@@ -100,10 +100,10 @@ export class CredentialSource {
         "Stop the hung credential_process processes",
       );
     }
-    const provider = existing ?? await openProvider(this.#parts);
+    const provider = existing ?? await openProvider(this.#deps);
     const { promise, reject, resolve } = Promise.withResolvers<Credentials>();
     const lookup = provider().then(resolve, reject);
-    const timer = this.#parts.clock.after(LOOKUP_TIMEOUT_MS, () => {
+    const timer = this.#deps.clock.after(LOOKUP_TIMEOUT_MS, () => {
       this.#hungLookups++;
       lookup.then(() => this.#hungLookups--);
       const text = `the lookup timed out after ${LOOKUP_TIMEOUT_MS / 1000} s`;
@@ -115,8 +115,8 @@ export class CredentialSource {
   }
 }
 
-async function openProvider(parts: CredentialSourceParts): Promise<Provider> {
-  const { environment, region, transport } = parts;
+async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
+  const { environment, region, transport } = deps;
   const profile = await readProfile(environment);
   const isNamed = Boolean(environment("AWS_PROFILE"));
   // Otherwise the SDK would fall back to the host's IAM role, which is a different identity.

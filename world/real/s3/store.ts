@@ -20,10 +20,10 @@ import {
   type StoreFinding,
 } from "../../object_store.ts";
 import { ARCHIVES, harmfulRules, reviewBucket, reviewFeatures } from "./bucket_review.ts";
-import { encodeKey, S3Client, type S3ClientParts, S3Error, type S3Response } from "./client.ts";
+import { encodeKey, S3Client, type S3ClientDeps, S3Error, type S3Response } from "./client.ts";
 import { Deleter } from "./deleter.ts";
 import { encryptionHeaders, StoreFeatures } from "./features.ts";
-import { Uploader, type UploadParts } from "./uploader.ts";
+import { type UploadDeps, Uploader } from "./uploader.ts";
 import { elementsIn, textIn } from "./xml.ts";
 
 /** Additional timeout for CopyObject, in milliseconds. */
@@ -41,7 +41,7 @@ export class S3Store implements ObjectStore {
   readonly #bucket: string;
   /** The key prefix. It is empty or ends with a slash. */
   readonly #root: string;
-  readonly #parts: S3ClientParts;
+  readonly #deps: S3ClientDeps;
   readonly #client: S3Client;
   readonly #features: StoreFeatures;
   readonly #uploader: Uploader;
@@ -49,16 +49,16 @@ export class S3Store implements ObjectStore {
   #bucketSeenMs = -Infinity;
 
   /** @param url `s3://BUCKET` or `s3://BUCKET/PREFIX`. */
-  constructor(url: string, parts: S3ClientParts & UploadParts) {
+  constructor(url: string, deps: S3ClientDeps & UploadDeps) {
     const [bucket, ...components] = url.slice("s3://".length).split("/");
     this.url = url;
     this.#bucket = bucket!;
     this.#root = components.map((name) => `${name}/`).join("");
-    this.#parts = parts;
-    this.#client = new S3Client(this.#bucket, parts);
-    this.#features = new StoreFeatures(this.#client, parts.clock);
-    this.#uploader = new Uploader(this.#client, { ...parts, features: this.#features });
-    this.#deleter = new Deleter(this.#client, parts.clock);
+    this.#deps = deps;
+    this.#client = new S3Client(this.#bucket, deps);
+    this.#features = new StoreFeatures(this.#client, deps.clock);
+    this.#uploader = new Uploader(this.#client, { ...deps, features: this.#features });
+    this.#deleter = new Deleter(this.#client, deps.clock);
   }
 
   async put(name: string, body: ObjectBody, { isCreateOnly = false } = {}): Promise<void> {
@@ -96,7 +96,7 @@ export class S3Store implements ObjectStore {
       ({ headers } = await this.#features.head(this.#keyOf(name)));
     } catch (error) {
       if (!(error instanceof S3Error) || error.status >= 500) throw error;
-      const isSeen = this.#parts.clock.nowMs() - this.#bucketSeenMs < BUCKET_SEEN_MS;
+      const isSeen = this.#deps.clock.nowMs() - this.#bucketSeenMs < BUCKET_SEEN_MS;
       if (error.status === 404 && isSeen) return null;
       // A HEAD response has no error body, so use a listing to find the cause.
       const isListed = await this.#isListed(name);
@@ -275,7 +275,7 @@ export class S3Store implements ObjectStore {
     if (!xml.includes("</ListBucketResult>")) {
       throw new ObjectStoreError("unavailable", `${this.url} did not return a valid S3 response`);
     }
-    this.#bucketSeenMs = this.#parts.clock.nowMs();
+    this.#bucketSeenMs = this.#deps.clock.nowMs();
     return xml;
   }
 

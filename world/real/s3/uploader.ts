@@ -20,7 +20,7 @@ const SPARE_PARTS_MAX = 4;
 const COMPLETE_MS = 120_000;
 
 /** Dependencies and options of {@link Uploader}. */
-export interface UploadParts {
+export interface UploadDeps {
   /** See `World.crc32c`. */
   crc32c: (bytes: Uint8Array, start: number, end: number, seed: number) => number;
   /** Part size, in bytes. S3 requires at least 5 MiB. Default: 16 MiB. */
@@ -54,13 +54,13 @@ interface Upload {
 export class Uploader {
   readonly #client: S3Client;
   readonly #features: StoreFeatures;
-  readonly #crc32c: UploadParts["crc32c"];
+  readonly #crc32c: UploadDeps["crc32c"];
   readonly #partBytes: number;
   readonly #spare: Uint8Array[] = [];
 
   constructor(
     client: S3Client,
-    { crc32c, features, partBytes = PART_BYTES }: UploadParts & { features: StoreFeatures },
+    { crc32c, features, partBytes = PART_BYTES }: UploadDeps & { features: StoreFeatures },
   ) {
     this.#features = features;
     this.#client = client;

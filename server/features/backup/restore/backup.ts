@@ -74,7 +74,7 @@ export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): 
 export type ReadOnlyStore = Pick<ObjectStore, "prefixes" | "get" | "list" | "url">;
 
 /** Dependencies for reading a backup. */
-export interface BackupParts {
+export interface BackupDeps {
   readonly store: ReadOnlyStore;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
@@ -99,7 +99,7 @@ export class Backup {
   readonly #siblings: readonly FoundCluster[];
 
   private constructor(
-    parts: BackupParts,
+    parts: BackupDeps,
     { clusterId, isClosed, restorePoints }: FoundCluster,
     siblings: readonly FoundCluster[],
   ) {
@@ -122,7 +122,7 @@ export class Backup {
    * @throws {RestoreError | ObjectStoreError}
    */
   static async open(
-    parts: BackupParts,
+    parts: BackupDeps,
     { clusterId: wanted = "", runningId }: Partial<
       Record<"clusterId" | "runningId", string | undefined>
     > = {},
@@ -232,7 +232,7 @@ function idOf({ clusterId }: { clusterId: string }): string {
 }
 
 async function choiceText(
-  parts: BackupParts,
+  parts: BackupDeps,
   { clusterId, restorePoints }: FoundCluster,
 ): Promise<string> {
   const [first, last] = [restorePoints[0]!, restorePoints.at(-1)!];
@@ -246,7 +246,7 @@ export function isoText(ms: number): string {
   return new Date(ms).toISOString();
 }
 
-function withRetries({ clock, onRetry, store }: BackupParts): ReadOnlyStore {
+function withRetries({ clock, onRetry, store }: BackupDeps): ReadOnlyStore {
   const retry = async <T>(request: () => Promise<T>): Promise<T> => {
     for (const delayMs of BACKOFF_MS) {
       try {

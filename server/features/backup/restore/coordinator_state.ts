@@ -29,7 +29,7 @@ import { TransactionalId } from "../../transactions/transactional_id.ts";
 const APPEND_BYTES = 256 * 1024;
 
 /** Dependencies for writing the new offsets topic. */
-export interface RewriteParts {
+export interface RewriteDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly crc32c: Crc32c;
@@ -74,7 +74,7 @@ export class CoordinatorState {
   }
 
   /** Yields the records of the new topic. Each batch is valid only until the next iteration. */
-  *rewritten(parts: RewriteParts): Iterable<RecordBatch> {
+  *rewritten(parts: RewriteDeps): Iterable<RecordBatch> {
     const wallMs = Math.round(parts.clock.wallMs());
     const batches = new ValueBatches(parts);
     let entries = new KeyedMessages();
@@ -87,7 +87,7 @@ export class CoordinatorState {
     if (entries.count > 0) yield batches.pack(entries, wallMs);
   }
 
-  *#entries(parts: RewriteParts, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {
+  *#entries(parts: RewriteDeps, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {
     const table = this.#table;
     for (const position of table.entries()) {
       const move = restoredMove(position, { endOf: parts.endOf, wallMs });
@@ -105,7 +105,7 @@ export class CoordinatorState {
 /** Adjusts a committed offset for the new cluster. Returns `null` if its partition is not restored. */
 function restoredMove(
   { groupId, commitMetadata, offset, partition }: StoredOffset,
-  { endOf, wallMs }: Pick<RewriteParts, "endOf"> & { wallMs: number },
+  { endOf, wallMs }: Pick<RewriteDeps, "endOf"> & { wallMs: number },
 ): OffsetCommit | null {
   // ⛔ M8. Reset the commit time. Otherwise restoring a week-old backup would expire all groups immediately.
   const renewed = commitMetadata && { ...commitMetadata, committedMs: wallMs };

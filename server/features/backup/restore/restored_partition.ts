@@ -50,7 +50,7 @@ import {
 import type { RestoredLogs } from "./restored_logs.ts";
 
 /** Dependencies shared by all partitions of a restore. */
-export interface PartitionParts {
+export interface PartitionDeps {
   readonly plan: RestorePlan;
   readonly logs: RestoredLogs;
   readonly storedLogs: StoredLogs;
@@ -63,24 +63,24 @@ export interface PartitionParts {
 export class RestoredPartition {
   readonly wanted: SegmentToRestore[];
   readonly holes: Hole[] = [];
-  readonly #parts: PartitionParts;
+  readonly #deps: PartitionDeps;
   readonly #planned: PlannedPartition;
   readonly #info: PartitionInfo;
   /** The last control record before the first pass's position, within that segment. */
   #atFirst: Control | null = null;
 
-  constructor(parts: PartitionParts, planned: PlannedPartition) {
-    this.#parts = parts;
+  constructor(deps: PartitionDeps, planned: PlannedPartition) {
+    this.#deps = deps;
     this.#planned = planned;
     this.#info = planned.info;
-    const { inBucket } = parts.plan;
+    const { inBucket } = deps.plan;
     this.wanted = wantedOf(planned).filter(({ segment }) => !inBucket?.has(segment));
-    const replicas = parts.plan.state.shared([parts.nodeId]);
+    const replicas = deps.plan.state.shared([deps.nodeId]);
     // ⛔ M8. Shift times so that ages are preserved. Otherwise retention would immediately delete week-old data.
     const later = (ms: number) =>
-      ms && Math.min(parts.wallMs, ms + Math.max(0, parts.wallMs - parts.plan.restorePoint.timeMs));
+      ms && Math.min(deps.wallMs, ms + Math.max(0, deps.wallMs - deps.plan.restorePoint.timeMs));
     for (const segment of this.#info.segments) {
-      Object.assign(segment, { leader: parts.nodeId, leaderNodeEpoch: "", replicas });
+      Object.assign(segment, { leader: deps.nodeId, leaderNodeEpoch: "", replicas });
       const object = inBucket?.get(segment);
       Object.assign(segment, object ? { ...object, replicas: [] } : { stored: null, sha256: null });
       Object.assign(segment, { isSealing: false, sealedMs: later(segment.sealedMs) });
@@ -105,7 +105,7 @@ export class RestoredPartition {
       }
       if (last !== null) this.#atFirst = decodeControl(last);
     }
-    return this.#parts.logs.append(this.#info, segment, records);
+    return this.#deps.logs.append(this.#info, segment, records);
   }
 
   /** Whether some records are missing from the backup. If so, call {@link markHoles}. */
@@ -118,7 +118,7 @@ export class RestoredPartition {
    * and many objects.
    */
   async markHoles(): Promise<void> {
-    const { logs } = this.#parts, info = this.#info, { segments } = info;
+    const { logs } = this.#deps, info = this.#info, { segments } = info;
     for (const wanted of this.wanted.filter(({ end, position }) => position < end)) {
       if (wanted === this.wanted.at(-1)) await this.#salvage(wanted);
       else {
@@ -147,7 +147,7 @@ export class RestoredPartition {
    * positions that they reference are no longer valid.
    */
   async #salvage(wanted: SegmentToRestore): Promise<void> {
-    const { logs, plan } = this.#parts, info = this.#info, { segment } = wanted;
+    const { logs, plan } = this.#deps, info = this.#info, { segment } = wanted;
     const { endOffset, nextSegment } = this.#planned;
     const { endOffset: count = 0, endPosition: length = 0 } = logs.get(info, segment) ?? {};
     Object.assign(segment, { count, length });
@@ -172,7 +172,7 @@ export class RestoredPartition {
 
   /** Appends the closing segment. Resolves before the append is durable. */
   async close(): Promise<void> {
-    const { crc32c, logs, plan, wallMs } = this.#parts, info = this.#info;
+    const { crc32c, logs, plan, wallMs } = this.#deps, info = this.#info;
     const { endOffset: baseOffset, nextSegment: number } = this.#planned;
     for (const { segment } of this.wanted) {
       const { endOffset = segment.count } = logs.get(info, segment) ?? {};
@@ -226,7 +226,7 @@ export class RestoredPartition {
     for (const records of all) {
       segment.length = segment.count = segment.count! + records.count;
       segment.bytes! += records.bytes.length;
-      await this.#parts.logs.append(info, segment, records);
+      await this.#deps.logs.append(info, segment, records);
     }
   }
 
@@ -259,7 +259,7 @@ export class RestoredPartition {
   }
 
   #add(fields: Pick<SegmentInfo, "baseOffset" | "count"> & Partial<SegmentInfo>): SegmentInfo {
-    const { nodeId, plan, wallMs } = this.#parts, { segments } = this.#info;
+    const { nodeId, plan, wallMs } = this.#deps, { segments } = this.#info;
     segments.push({
       number: (segments.at(-1)?.number ?? 0) + 1,
       generation: 0,
@@ -303,7 +303,7 @@ export class RestoredPartition {
     for (const segment of candidates.reverse()) {
       // Do not search past a folded range. An older record would be mistaken for the latest.
       if (isFolded(segment)) return "lost";
-      const { logs, storedLogs } = this.#parts;
+      const { logs, storedLogs } = this.#deps;
       const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
       const control = await lastControlOf(log);
       if (control === null || control[kind] === null) continue;
@@ -327,7 +327,7 @@ export class RestoredPartition {
    * so whatever a worker produced before it acknowledged a message is restored too.
    */
   async #queues(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
-    const { logs, plan } = this.#parts, info = this.#info, { first } = this.#planned;
+    const { logs, plan } = this.#deps, info = this.#info, { first } = this.#planned;
     const all = [...plan.state.queues.of(info.topic.name).values()];
     if (all.length === 0) return { queues: new Uint8Array(0), listsFrom: null };
     const segment = info.segments.find(({ number }) => number === first.segment);

@@ -63,12 +63,12 @@ interface UnstableKeys {
 }
 
 /** Dependencies of {@link KeyIndex}. */
-interface KeyIndexParts {
+interface KeyIndexDeps {
   readonly routes: Routes;
   readonly topicId: string;
   /** See `ShardedKeys`. */
   readonly seed: number;
-  readonly turns: Scheduler;
+  readonly scheduler: Scheduler;
 }
 
 /** Indexes one partition for `Tables`. Calls of `readOn` and `readUnstable` must not overlap. */
@@ -86,12 +86,12 @@ export class KeyIndex {
   readonly #openTransactions: Map<bigint, UnstableKeys> = new Map();
   /** The offset at which `readUnstable` stopped. */
   #unstableEnd = 0;
-  readonly #parts: KeyIndexParts;
+  readonly #deps: KeyIndexDeps;
 
-  constructor(partition: string, parts: KeyIndexParts) {
+  constructor(partition: string, deps: KeyIndexDeps) {
     this.partition = partition;
-    this.#parts = parts;
-    this.#keys = new ShardedKeys(parts.seed);
+    this.#deps = deps;
+    this.#keys = new ShardedKeys(deps.seed);
   }
 
   get usedBytes(): number {
@@ -167,7 +167,7 @@ export class KeyIndex {
   }
 
   #unstableKeys(producerId: bigint, end: number): ShardedKeys {
-    const keys = this.#openTransactions.get(producerId)?.keys ?? new ShardedKeys(this.#parts.seed);
+    const keys = this.#openTransactions.get(producerId)?.keys ?? new ShardedKeys(this.#deps.seed);
     this.#openTransactions.set(producerId, { keys, end });
     return keys;
   }
@@ -176,7 +176,7 @@ export class KeyIndex {
     const keys = this.#openTransactions.get(producerId)?.keys;
     if (!isCommit) this.#openTransactions.delete(producerId);
     if (keys === undefined || !isCommit) return;
-    const scan = new KeyScan(this.#parts.turns);
+    const scan = new KeyScan(this.#deps.scheduler);
     for (const [key, stored] of keys.entries()) {
       // ⛔ Skip older entries. They may belong to an earlier transaction, whose marker only `readOn` has seen.
       if (offsetOf(stored) >= this.next) setIfNewer(this.#keys, key, stored);
@@ -188,7 +188,7 @@ export class KeyIndex {
 
   /** Indexes the keys from `offset` onward, at least one batch. Returns the offset after the last indexed message. */
   async #addAll(keys: ShardedKeys, records: StoredRecords, offset: number): Promise<number> {
-    const { decompression } = this.#parts.routes, scan = new KeyScan(this.#parts.turns);
+    const { decompression } = this.#deps.routes, scan = new KeyScan(this.#deps.scheduler);
     const open = (offset: number) => new MessageReader(records, { offset, decompression });
     let reader = open(offset), isHolding = false;
     try {
@@ -234,7 +234,7 @@ export class KeyIndex {
       ...isolation,
     });
     if (records !== "trimmed" && records.bytes.length > 0) return records;
-    const first = logStartOffsetOf(await this.#parts.routes.mustFindPartition(this.partition));
+    const first = logStartOffsetOf(await this.#deps.routes.mustFindPartition(this.partition));
     if (first <= offset) {
       throw new UnavailableError(`failed to read ${this.partition} at offset ${offset}`);
     }
@@ -244,7 +244,7 @@ export class KeyIndex {
 
   /** Returns the message at an offset, or `null` if it was removed. */
   async messageAt(offset: number): Promise<Message | null> {
-    const { decompression } = this.#parts.routes;
+    const { decompression } = this.#deps.routes;
     // The index contains only committed messages, but they may be above the last stable offset.
     const records = await this.#fetch(offset, { count: 1, maxBytes: 1, isUncommitted: true });
     if (records === "trimmed") return null;
@@ -265,9 +265,9 @@ export class KeyIndex {
     limits: Isolation & { count: number; maxBytes: number },
   ): Promise<FetchedRecords | "trimmed"> {
     try {
-      const spec = { offset, ...limits, topicId: this.#parts.topicId };
+      const spec = { offset, ...limits, topicId: this.#deps.topicId };
       const { bytes, firstOffset = offset, lost = [], release } = await fetchPastHoles(
-        this.#parts.routes,
+        this.#deps.routes,
         this.partition,
         spec,
       );

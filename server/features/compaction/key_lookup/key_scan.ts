@@ -15,21 +15,23 @@ const BYTES_PER_MS = 512 * 1024;
 
 /** Makes one request's work on keys yield to the event loop, based on bytes processed and elapsed time. */
 export class KeyScan {
-  readonly #turns: Scheduler;
+  readonly #scheduler: Scheduler;
   #bytes = 0;
   #waits = 0;
 
-  constructor(turns: Scheduler) {
-    this.#turns = turns;
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
   }
 
   /** Accounts for one key that is hashed, compared or searched. The caller must await a returned promise. */
   count(key: Uint8Array): Promise<void> | undefined {
     this.#bytes += LOOKUP_BYTES + key.length;
     if (this.#bytes < BYTES_PER_CHECK) return undefined;
-    const turns = this.#turns;
-    turns.spend("request", this.#bytes / BYTES_PER_MS);
+    const scheduler = this.#scheduler;
+    scheduler.spend("request", this.#bytes / BYTES_PER_MS);
     this.#bytes = 0;
-    return turns.isTimeUp || turns.isSpent("request") ? turns.nextAfter(++this.#waits) : undefined;
+    return scheduler.isTimeUp || scheduler.isSpent("request")
+      ? scheduler.nextAfter(++this.#waits)
+      : undefined;
   }
 }

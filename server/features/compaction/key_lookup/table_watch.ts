@@ -29,9 +29,9 @@ export interface KeyWaiter {
 }
 
 /** Dependencies of {@link TableWatch}. */
-export interface TableWatchParts {
+export interface TableWatchDeps {
   readonly watermarkWatcher: Pick<WatermarkWatcher, "isClosed" | "waitForAny">;
-  readonly turns: Scheduler;
+  readonly scheduler: Scheduler;
   /** Returns the up-to-date table, and charges it to these users. */
   readonly current: (users: Iterable<string>) => Promise<Table>;
   /** Called when the last waiter has left. */
@@ -40,7 +40,7 @@ export interface TableWatchParts {
 
 /** Owns the waiters of one topic, and wakes them when their keys change. */
 export class TableWatch {
-  readonly #parts: TableWatchParts;
+  readonly #deps: TableWatchDeps;
   readonly #waiters: Map<KeyWaiter, PromiseWithResolvers<void>> = new Map();
   /** Waiters whose key must be checked in all partitions, because a message may have arrived before they were added. */
   readonly #unchecked: Set<KeyWaiter> = new Set();
@@ -49,8 +49,8 @@ export class TableWatch {
   /** The end offset of each partition at the start of the current iteration. */
   #seen: { table: Table; ends: readonly number[] } | null = null;
 
-  constructor(parts: TableWatchParts) {
-    this.#parts = parts;
+  constructor(deps: TableWatchDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -83,7 +83,7 @@ export class TableWatch {
   }
 
   async #watch(first: Table): Promise<void> {
-    const { current, watermarkWatcher, onIdle } = this.#parts;
+    const { current, watermarkWatcher, onIdle } = this.#deps;
     this.#isRunning = true;
     this.#seen = { table: first, ends: endsOf(first) };
     try {
@@ -107,7 +107,7 @@ export class TableWatch {
       offset: ends[at] ?? 0,
       isUncommitted: true,
     }));
-    this.#growth = this.#parts.watermarkWatcher.waitForAny(places, REFRESH_MS);
+    this.#growth = this.#deps.watermarkWatcher.waitForAny(places, REFRESH_MS);
     await this.#growth.done;
     this.#growth = null;
   }
@@ -117,7 +117,7 @@ export class TableWatch {
     this.#seen = { table, ends };
     const all = [...ends.keys()];
     const grown = before.table === table ? all.filter((at) => ends[at] !== before.ends[at]) : all;
-    const scan = new KeyScan(this.#parts.turns);
+    const scan = new KeyScan(this.#deps.scheduler);
     for (const [waiter, { resolve }] of this.#waiters) {
       const offsets = new Map(
         waiter.places.map(({ partition, place }) => [partition, place.offset]),

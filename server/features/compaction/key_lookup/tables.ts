@@ -40,7 +40,7 @@ const READING_MS_MAX = 10_000;
 export const TOMBSTONE_COPY_HEADER = "__tombstone.copy.of";
 
 /** Dependencies of {@link Tables}. */
-export interface TablesParts {
+export interface TablesDeps {
   routes: Routes;
   watermarkWatcher: Pick<WatermarkWatcher, "isClosed" | "waitForAny">;
   clock: Clock;
@@ -102,13 +102,13 @@ export interface TablePage {
 
 /** Serves the node's key lookups. Each result reflects every message acknowledged before the request. */
 export class Tables {
-  readonly #parts: TablesParts;
+  readonly #deps: TablesDeps;
   readonly #cache: TableCache;
   /** The watches that have waiters, by topic name. */
   readonly #watches: Map<string, TableWatch> = new Map();
 
-  constructor(parts: TablesParts) {
-    const { clock, keyBytesMax, routes: { memory } } = this.#parts = parts;
+  constructor(deps: TablesDeps) {
+    const { clock, keyBytesMax, routes: { memory } } = this.#deps = deps;
     this.#cache = new TableCache(clock, keyBytesMax ?? memory.bytesOf("tables"));
     memory.observe("tables", () => this.#cache.usedBytes);
   }
@@ -130,7 +130,7 @@ export class Tables {
       );
     }
     const table = await this.#current(topic, [owner]);
-    return await this.#lookup(table, key, new KeyScan(this.#parts.clock.turns));
+    return await this.#lookup(table, key, new KeyScan(this.#deps.clock.scheduler));
   }
 
   /** Resolves when the key's stamp differs from `stamp`, when `waitMs` has elapsed, or when the signal aborts. */
@@ -143,12 +143,12 @@ export class Tables {
       signal: AbortSignal;
     },
   ): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const timer = clock.after(waitMs, resolve);
     try {
       const table = await this.#current(topic, [user]), { version } = table;
-      const places = await table.locationsOf(key, new KeyScan(clock.turns));
+      const places = await table.locationsOf(key, new KeyScan(clock.scheduler));
       if (stampOf(places) !== stamp) return;
       await this.#watchOf(topic).wait({ key, user, places, signal, timeout }, { table, version });
     } finally {
@@ -158,8 +158,8 @@ export class Tables {
 
   #watchOf(topic: string): TableWatch {
     const watch = this.#watches.get(topic) ?? new TableWatch({
-      watermarkWatcher: this.#parts.watermarkWatcher,
-      turns: this.#parts.clock.turns,
+      watermarkWatcher: this.#deps.watermarkWatcher,
+      scheduler: this.#deps.clock.scheduler,
       current: (users) => this.#current(topic, users),
       onIdle: () => this.#watches.delete(topic),
     });
@@ -178,7 +178,7 @@ export class Tables {
     keys: readonly Uint8Array[],
     { owner = "" }: Caller = {},
   ): Promise<(readonly number[])[] | null> {
-    const { clock, routes } = this.#parts;
+    const { clock, routes } = this.#deps;
     if (!isCompacted((await routes.mustFindPartition(name)).topic)) return null;
     await routes.refresh(`the local partition count of ${name} may be stale`);
     const all = [...(await routes.mustFindPartition(name)).topic.partitions.keys()];
@@ -188,7 +188,7 @@ export class Tables {
       throw error;
     });
     if (table?.rejection !== null) return keys.map(() => all);
-    const { indexes } = table, found: number[][] = [], scan = new KeyScan(clock.turns);
+    const { indexes } = table, found: number[][] = [], scan = new KeyScan(clock.scheduler);
     for (const key of keys) {
       const partitions: number[] = [];
       for (const [partition, index] of indexes.entries()) {
@@ -204,7 +204,7 @@ export class Tables {
   /** Lists keys with their values. Scans all keys in memory, and reads only the messages on the page. */
   async page(topic: string, selection: KeySelection): Promise<TablePage> {
     const table = await this.#current(topic, [selection.owner ?? ""]);
-    const scan = new KeyScan(this.#parts.clock.turns);
+    const scan = new KeyScan(this.#deps.clock.scheduler);
     const keys = await firstKeys(table, selection, scan);
     const rows: TableRow[] = [];
     let bytes = 0, done = 0;
@@ -246,7 +246,7 @@ export class Tables {
     const losses: TableLoss[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
       const { lost, partition: name } = indexes[partition]!;
-      const info = lost && this.#parts.routes.partitionNow(name);
+      const info = lost && this.#deps.routes.partitionNow(name);
       if (info && lost.end > logStartOffsetOf(info)) losses.push({ partition, ...lost });
     }
     return losses;
@@ -254,7 +254,7 @@ export class Tables {
 
   /** Returns the topic's table, updated with everything committed so far. */
   async #current(name: string, users: Iterable<string>): Promise<Table> {
-    const { clock, routes } = this.#parts;
+    const { clock, routes } = this.#deps;
     const { topic } = await routes.mustFindPartition(name);
     if (!isCompacted(topic)) {
       throw new RejectedError(
@@ -273,16 +273,16 @@ export class Tables {
   }
 
   async #read(table: Table): Promise<void> {
-    const { clock: { turns }, random, routes } = this.#parts;
+    const { clock: { scheduler }, random, routes } = this.#deps;
     const { indexes, name, topicId } = table;
     const { partitions } = (await routes.mustFindPartition(name, topicId)).topic;
     for (const { name: partition } of partitions.slice(indexes.length)) {
-      const index = new KeyIndex(partition, { routes, topicId, seed: random.nextU32(), turns });
+      const index = new KeyIndex(partition, { routes, topicId, seed: random.nextU32(), scheduler });
       this.#cache.recordGrowth(table, index.usedBytes);
       indexes.push(index);
     }
     await forEachConcurrently(indexes, async (index) => {
-      if (turns.isTimeUp) await turns.nextAfter(indexes.length);
+      if (scheduler.isTimeUp) await scheduler.nextAfter(indexes.length);
       const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
       // ⛔ Repeat if compaction has started meanwhile. It may have removed a value whose successor is beyond this end.
       let generation: number | undefined = -1;

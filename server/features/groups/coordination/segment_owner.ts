@@ -23,7 +23,7 @@ const OPENING_MS_MAX = 2000;
 const OPENING_CHECK_MS = 20;
 
 /** Dependencies of a {@link SegmentOwner}. */
-export interface SegmentOwnerParts {
+export interface SegmentOwnerDeps {
   /** The internal topic. It has one partition. */
   readonly topic: string;
   readonly clock: Clock;
@@ -40,7 +40,7 @@ export interface OwnedState {
 
 /** Tracks this node's ownership of one internal topic. The coordinators run their requests and appends through it. */
 export class SegmentOwner {
-  readonly #parts: SegmentOwnerParts;
+  readonly #deps: SegmentOwnerDeps;
   readonly #states: OwnedState[] = [];
   /** The segment for which the state is loaded, or 0 for none. */
   #segment = 0;
@@ -50,8 +50,8 @@ export class SegmentOwner {
   /** Whether an append to this segment has an unknown outcome, so that memory may differ from the log. */
   #isUncertain = false;
 
-  constructor(parts: SegmentOwnerParts) {
-    this.#parts = parts;
+  constructor(deps: SegmentOwnerDeps) {
+    this.#deps = deps;
   }
 
   /** Registers a state. States are loaded in the order of registration. */
@@ -69,7 +69,7 @@ export class SegmentOwner {
     task: (nowMs: number) => T | Promise<T>,
     segment: number | null = null,
   ): Promise<T> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const deadlineMs = clock.nowMs() + OPENING_MS_MAX;
     for (let wait = this.#mustWait(deadlineMs); wait !== null; wait = this.#mustWait(deadlineMs)) {
       await wait;
@@ -85,7 +85,7 @@ export class SegmentOwner {
    */
   async append(entries: KeyedMessages): Promise<void> {
     if (entries.count === 0) return;
-    const led = this.#parts.routes.segments.led(this.#parts.topic);
+    const led = this.#deps.routes.segments.led(this.#deps.topic);
     if (led?.number !== this.#segment) throw this.notOwnerError();
     this.#writes++;
     try {
@@ -101,7 +101,7 @@ export class SegmentOwner {
 
   /** The location of the next record. `index` is relative to the segment's base offset. Use within {@link serve}. */
   get next(): { segment: number; baseOffset: number; index: number } {
-    const { baseOffset, number, writer } = this.#parts.routes.segments.led(this.#parts.topic)!;
+    const { baseOffset, number, writer } = this.#deps.routes.segments.led(this.#deps.topic)!;
     return { segment: number, baseOffset, index: writer.log.endOffset };
   }
 
@@ -112,7 +112,7 @@ export class SegmentOwner {
    * @throws {NotLeaderError}
    */
   async confirm(): Promise<void> {
-    const led = this.#parts.routes.segments.led(this.#parts.topic);
+    const led = this.#deps.routes.segments.led(this.#deps.topic);
     const isOwner = led?.number === this.#segment &&
       await led.writer.confirmHighWatermark(() => true);
     if (!isOwner) throw this.notOwnerError();
@@ -120,19 +120,19 @@ export class SegmentOwner {
 
   /** Whether this node is the owner, according to local metadata. */
   get isLocal(): boolean {
-    return this.#leader === this.#parts.routes.nodeId;
+    return this.#leader === this.#deps.routes.nodeId;
   }
 
   /** Whether another node is the owner, according to local metadata. */
   get isRemote(): boolean {
     const leader = this.#leader;
-    return leader !== null && leader !== this.#parts.routes.nodeId;
+    return leader !== null && leader !== this.#deps.routes.nodeId;
   }
 
   /** Discards the state if ownership is lost. Called on metadata changes, and periodically while requests wait. */
   check(): void {
     if (this.#segment === 0) return;
-    const { routes, topic } = this.#parts;
+    const { routes, topic } = this.#deps;
     const led = routes.segments.led(topic);
     const hasLost = led !== undefined && !led.writer.hasLease;
     if (this.#leader !== routes.nodeId || hasLost) this.release();
@@ -146,18 +146,18 @@ export class SegmentOwner {
 
   /** Returns the error for a request that has reached a node other than the owner. */
   notOwnerError(): NotLeaderError {
-    const text = `this node is not the leader of ${this.#parts.topic}: rediscover the coordinator`;
+    const text = `this node is not the leader of ${this.#deps.topic}: rediscover the coordinator`;
     return new NotLeaderError(text);
   }
 
   /** The leader of the open segment, or `null` if the topic is not in local metadata. */
   get #leader(): number | null {
-    const partition = this.#parts.routes.partitionNow(this.#parts.topic);
+    const partition = this.#deps.routes.partitionNow(this.#deps.topic);
     return partition === undefined ? null : openSegmentOf(partition).leader;
   }
 
   #mustWait(deadlineMs: number): Promise<unknown> | null {
-    const { clock, routes, topic } = this.#parts;
+    const { clock, routes, topic } = this.#deps;
     const led = routes.segments.led(topic);
     const isLoaded = led?.number === this.#segment;
     // Appends in flight must succeed or fail before the state is loaded from the log.
@@ -179,7 +179,7 @@ export class SegmentOwner {
    * No other node can have written in that case, so pending requests can keep waiting.
    */
   async #load(segment: number): Promise<void> {
-    const { routes, topic } = this.#parts;
+    const { routes, topic } = this.#deps;
     const since = routes.partitionNow(topic)?.segments.filter(({ leader, number }) =>
       leader === routes.nodeId && number > this.#segment && number <= segment
     );

@@ -33,8 +33,8 @@ type Steps = typeof steps extends fc.Arbitrary<infer T> ? T : never;
 /** Returns the log, and the latest offset or state for each key. */
 function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unknown> } {
   const storageQuotas = { isLimited: () => false, charge: () => {} };
-  const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
-  const append = new OffsetAppend(0, { parts, quotaOwner: "" });
+  const deps = { storedBefore: () => -1, isNew: () => true, storageQuotas };
+  const append = new OffsetAppend(0, { deps, quotaOwner: "" });
   const expected = new Map<string, unknown>();
   for (const { metadata, name, offset, owner, partition } of steps) {
     const commitMetadata = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };
@@ -102,8 +102,8 @@ Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", () =
   let charged = 0;
   const charge = (_user: string, _account: string, bytes: number) => void (charged += bytes);
   const storageQuotas = { isLimited: () => true, charge };
-  const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
-  const append = new OffsetAppend(0, { parts, quotaOwner: "ann" });
+  const deps = { storedBefore: () => -1, isNew: () => true, storageQuotas };
+  const append = new OffsetAppend(0, { deps, quotaOwner: "ann" });
   const groupId = fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 })[0]!;
   for (let index = 0; index < 1000; index++) {
     append.commit({

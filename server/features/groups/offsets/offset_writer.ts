@@ -48,7 +48,7 @@ export interface Accounting {
 }
 
 /** The dependencies that the writer passes to each append. */
-interface AppendParts {
+interface AppendDeps {
   readonly storedBefore: (key: OffsetRecordKey, id: string) => number;
   readonly isNew: (entry: OffsetRecord) => boolean;
   readonly storageQuotas: Pick<StorageQuotas, "charge" | "isLimited">;
@@ -58,7 +58,7 @@ interface AppendParts {
 export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
-  readonly #appendParts: AppendParts;
+  readonly #appendParts: AppendDeps;
   /** Appends that the log has accepted but that are not applied to the table yet, in log order. */
   #unapplied: OffsetAppend[] = [];
   /** For each group, the log offset at which a transaction last added offsets. */
@@ -68,7 +68,7 @@ export class OffsetWriter {
 
   constructor(
     log: SegmentOwner,
-    { storageQuotas, table }: Pick<AppendParts, "storageQuotas"> & { table: OffsetTable },
+    { storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & { table: OffsetTable },
   ) {
     this.#appendParts = {
       storedBefore: this.#storedAt,
@@ -86,7 +86,7 @@ export class OffsetWriter {
   /** Starts an append. ⛔ Pass the result to {@link append} before the next `await`. */
   begin(quotaOwner: string): OffsetAppend {
     const { baseOffset, index } = this.#log.next;
-    return new OffsetAppend(baseOffset + index, { quotaOwner, parts: this.#appendParts });
+    return new OffsetAppend(baseOffset + index, { quotaOwner, deps: this.#appendParts });
   }
 
   readonly #storedAt = ({ groupId, partition }: OffsetRecordKey, id: string): number =>
@@ -211,17 +211,17 @@ export class OffsetAppend {
   readonly start: number;
   /** The user whose quota is charged for subsequent records. */
   quotaOwner: string;
-  readonly #parts: AppendParts;
+  readonly #deps: AppendDeps;
   /** The quota owner of the previous record. Each quota owner is charged for one batch header. */
   #lastQuotaOwner: string | null = null;
   #stored: Map<string, number> | null = null;
   /** Number of records that `#stored` covers. */
   #indexed = 0;
 
-  constructor(start: number, { parts, quotaOwner }: { parts: AppendParts; quotaOwner: string }) {
+  constructor(start: number, { deps, quotaOwner }: { deps: AppendDeps; quotaOwner: string }) {
     this.start = start;
     this.quotaOwner = quotaOwner;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** The offset of the next record. */
@@ -284,7 +284,7 @@ export class OffsetAppend {
 
   /** ⛔ All records are added here, so that each one is charged to a quota. */
   #add(entry: OffsetRecord, { key, value }: { key: Uint8Array; value: Uint8Array | null }): void {
-    const { isNew, storageQuotas } = this.#parts;
+    const { isNew, storageQuotas } = this.#deps;
     this.entries.addMessage(key, value);
     this.records.push(entry);
     if (!storageQuotas.isLimited(this.quotaOwner)) return;
@@ -297,7 +297,7 @@ export class OffsetAppend {
 
   #storedAt(key: OffsetRecordKey): number {
     const id = idOf(key);
-    return this.stored.get(id) ?? this.#parts.storedBefore(key, id);
+    return this.stored.get(id) ?? this.#deps.storedBefore(key, id);
   }
 }
 

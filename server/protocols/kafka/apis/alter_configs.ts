@@ -96,7 +96,7 @@ function changeAll(
   validateOnly: boolean,
   { broker, budgets }: Call,
 ) {
-  return mapAll(resources, budgets.turns, async ({ configs, resourceName, resourceType }) => {
+  return mapAll(resources, budgets.scheduler, async ({ configs, resourceName, resourceType }) => {
     const changesTo = (present: readonly DescribedSetting[]) =>
       configs.map((change) => [change.name, changedValue(change, present)] as const);
     const outcome = await outcomeOf(async () => {

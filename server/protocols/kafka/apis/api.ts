@@ -31,7 +31,7 @@ export {
 } from "./error_table.ts";
 
 /** Dependencies that all Kafka sessions share. */
-export interface KafkaParts {
+export interface KafkaDeps {
   readonly crc32c: Crc32c;
   readonly maxFrameBytes: number;
   /** This node, with the advertised address of each listener. */
@@ -47,7 +47,7 @@ export interface ServedApi {
 
 /** The context of one request, which the session passes to the handler. */
 export interface Call {
-  readonly parts: KafkaParts;
+  readonly deps: KafkaDeps;
   readonly broker: Broker;
   readonly login: SaslLogin;
   /** The supported APIs, for ApiVersions. */
@@ -127,7 +127,7 @@ const CONCURRENCY = 64;
  */
 export async function mapDistinct<T, R>(
   items: readonly T[],
-  turns: Scheduler,
+  scheduler: Scheduler,
   nameOf: (item: T) => string,
   mapper: (item: T) => Promise<R>,
 ): Promise<R[]> {
@@ -135,9 +135,9 @@ export async function mapDistinct<T, R>(
   let count = 0;
   for (const item of items) {
     byName.set(nameOf(item), item);
-    if (++count % ELEMENTS_PER_STEP === 0) await turns.next("request");
+    if (++count % ELEMENTS_PER_STEP === 0) await scheduler.next("request");
   }
-  return await mapAll([...byName.values()], turns, mapper);
+  return await mapAll([...byName.values()], scheduler, mapper);
 }
 
 /**
@@ -148,7 +148,7 @@ export async function mapDistinct<T, R>(
  */
 export async function mapAll<T, R>(
   items: readonly T[],
-  turns: Scheduler,
+  scheduler: Scheduler,
   mapper: (item: T) => Promise<R>,
   concurrency: number = CONCURRENCY,
 ): Promise<R[]> {
@@ -160,8 +160,8 @@ export async function mapAll<T, R>(
       const index = next++;
       results[index] = await mapper(items[index]!);
       // All workers share one wait, so that the request takes only one slot in the scheduler's queue.
-      if (yielding === null && turns.isTimeUp) {
-        yielding = turns.nextAfter(items.length).finally(() => yielding = null);
+      if (yielding === null && scheduler.isTimeUp) {
+        yielding = scheduler.nextAfter(items.length).finally(() => yielding = null);
       }
       if (yielding !== null) await yielding;
     }
@@ -177,7 +177,7 @@ export async function mapPartitions<T extends { readonly partitions: readonly un
   mapper: (topic: T, partition: T["partitions"][number]) => Promise<R>,
 ): Promise<(Omit<T, "partitions"> & { partitions: R[] })[]> {
   const pairs = topics.flatMap((topic) => topic.partitions.map((each) => [topic, each] as const));
-  const results = await mapAll(pairs, budgets.turns, (pair) => mapper(...pair));
+  const results = await mapAll(pairs, budgets.scheduler, (pair) => mapper(...pair));
   let next = 0;
   return topics.map((topic) => ({
     ...topic,

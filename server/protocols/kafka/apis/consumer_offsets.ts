@@ -42,7 +42,7 @@ function encoderOf<const F extends Fields>(version: number, fields: F) {
     writer.clear();
     writer.int16(version);
     runSync(encodeFieldsInSteps<F>(layout, value, writer, { version, isFlexible: false }));
-    return concatBytes(writer.parts());
+    return concatBytes(writer.deps());
   };
 }
 
@@ -93,7 +93,7 @@ export function offsetsRecordsOf(
   }
   const records = messages.length === 0
     ? []
-    : [batch.finish({ leaderEpoch, crc32c: call.parts.crc32c })];
+    : [batch.finish({ leaderEpoch, crc32c: call.deps.crc32c })];
   return { records, aborted: [], isHidden: false };
 }
 

@@ -31,7 +31,7 @@ export const CreatePartitions = api({
     }],
   },
 }, async ({ topics, validateOnly }, call) => ({
-  results: await mapAll(topics, call.budgets.turns, async ({ assignments, count, name }) => ({
+  results: await mapAll(topics, call.budgets.scheduler, async ({ assignments, count, name }) => ({
     name,
     ...await outcomeOf(async () => {
       const assigned = assignments?.length ? assignments.map((each) => each.brokerIds) : undefined;

@@ -61,21 +61,25 @@ export const CreateTopics = api({
   },
 }, async ({ topics, validateOnly }, call) => {
   const byName = Map.groupBy(topics, ({ name }) => name);
-  const results = await mapAll([...byName], call.budgets.turns, async ([name, [topic, other]]) => ({
-    name,
-    ...await outcomeOf(async () => {
-      if (other !== undefined) {
-        throw invalidRequest(`duplicate topic ${name} in the request`);
-      }
-      const created = await create(topic!, { validateOnly, call });
-      return {
-        topicId: created.topicId,
-        numPartitions: created.partitions.length,
-        replicationFactor: created.replicationFactor,
-        configs: topicConfigs(call.broker, created).map(configEntryOf),
-      };
+  const results = await mapAll(
+    [...byName],
+    call.budgets.scheduler,
+    async ([name, [topic, other]]) => ({
+      name,
+      ...await outcomeOf(async () => {
+        if (other !== undefined) {
+          throw invalidRequest(`duplicate topic ${name} in the request`);
+        }
+        const created = await create(topic!, { validateOnly, call });
+        return {
+          topicId: created.topicId,
+          numPartitions: created.partitions.length,
+          replicationFactor: created.replicationFactor,
+          configs: topicConfigs(call.broker, created).map(configEntryOf),
+        };
+      }),
     }),
-  }));
+  );
   return { topics: results };
 });
 

@@ -19,7 +19,7 @@ export const DeleteGroups = api({
     results: [{ groupId: "string", errorCode: "int16" }],
   },
 }, async ({ groupsNames }, { broker, budgets }) => ({
-  results: await mapAll(groupsNames, budgets.turns, async (groupId) => (
+  results: await mapAll(groupsNames, budgets.scheduler, async (groupId) => (
     { groupId, ...await outcomeOf(() => deleteOne(broker, groupId), "group") }
   )),
 }));

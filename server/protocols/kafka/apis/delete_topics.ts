@@ -32,7 +32,7 @@ export const DeleteTopics = api({
 }, async ({ topics, topicNames }, { broker, budgets }) => {
   const named = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
   const all = [...topics, ...named];
-  const responses = await mapAll(all, budgets.turns, async (requested) => ({
+  const responses = await mapAll(all, budgets.scheduler, async (requested) => ({
     ...requested,
     ...await outcomeOf(async () => {
       const { name, topicId } = requested;

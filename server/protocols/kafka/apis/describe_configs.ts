@@ -62,7 +62,7 @@ export const DescribeConfigs = api({
 }, async ({ includeDocumentation, includeSynonyms, resources }, call) => {
   const results = await mapDistinct(
     resources,
-    call.budgets.turns,
+    call.budgets.scheduler,
     ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`,
     async ({ configurationKeys: keys, ...resource }) => ({
       ...resource,

@@ -88,7 +88,7 @@ export async function describeEachGroup<T extends object>(
   describe: (groupId: string) => Promise<T>,
 ): Promise<{ groups: (GroupResult & T)[] }> {
   const { groupIds, includeAuthorizedOperations: isRequested } = request;
-  const groups = await mapDistinct(groupIds, call.budgets.turns, String, async (name) => ({
+  const groups = await mapDistinct(groupIds, call.budgets.scheduler, String, async (name) => ({
     groupId: name,
     authorizedOperations: authorizedOperations(call, { isRequested, resource: "group", name }),
     ...await outcomeOf(() => describe(name), "group"),

@@ -67,7 +67,7 @@ export const DescribeTopicPartitions = api({
       return { topics, nextCursor: { topicName: name, partitionIndex: from + left } };
     }
     left -= Math.max(1, partitions.length);
-    if (call.budgets.turns.isTimeUp) await call.budgets.turns.next("request");
+    if (call.budgets.scheduler.isTimeUp) await call.budgets.scheduler.next("request");
   }
   return { topics };
 });

@@ -37,8 +37,8 @@ export const DescribeTransactions = api({
       topics: [{ topic: "string", partitions: ["int32"] }],
     }],
   },
-}, async ({ transactionalIds }, { broker, budgets: { turns } }) => ({
-  transactionStates: await mapAll([...new Set(transactionalIds)], turns, async (id) => ({
+}, async ({ transactionalIds }, { broker, budgets: { scheduler } }) => ({
+  transactionStates: await mapAll([...new Set(transactionalIds)], scheduler, async (id) => ({
     transactionalId: id,
     ...await outcomeOf(async () => {
       const found = await broker.transactionCalls.describe(id);

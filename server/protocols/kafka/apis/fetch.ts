@@ -300,7 +300,7 @@ class FetchRound implements PollResult {
 
   /** Reads the partitions in request order, so that the first ones can use the entire limit, as clients expect. */
   async #read(): Promise<void> {
-    const { turns } = this.#call.budgets;
+    const { scheduler } = this.#call.budgets;
     let steps = 0;
     for (const { partitions, topic } of this.#request.topics) {
       const results: PartitionResult[] = [];
@@ -311,7 +311,7 @@ class FetchRound implements PollResult {
         results.push(nothing ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
         const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || nothing === null;
-        if (isLarge && turns.isTimeUp) await turns.nextAfter(steps);
+        if (isLarge && scheduler.isTimeUp) await scheduler.nextAfter(steps);
       }
       this.responses.push({ topic, partitions: results });
     }

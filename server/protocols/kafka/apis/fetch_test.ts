@@ -41,7 +41,7 @@ async function response(
     budgets,
     clock,
     client: { isSarama: false },
-    parts: { crc32c: crc32cByTables },
+    deps: { crc32c: crc32cByTables },
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
     isFinishing: () => false,
@@ -107,7 +107,7 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     clock,
     delayMs: () => 0,
     onSent: () => {},
-    budgets: { turns: { isTimeUp: true, nextAfter } },
+    budgets: { scheduler: { isTimeUp: true, nextAfter } },
     broker: Object.assign(new MemoryBroker(), {
       zoneFetch: () => zone,
       emptyFetchFrom: () => ({}),

@@ -32,14 +32,14 @@ export const ListTransactions = api({
       transactionState: "string",
     }],
   },
-}, (request, { broker, budgets: { turns }, clock }) =>
+}, (request, { broker, budgets: { scheduler }, clock }) =>
   outcomeOf(async () => {
     const { durationFilter: durationMs, transactionalIdPattern: pattern } = request;
     const regex = pattern ? compilePattern(pattern) : null;
     const states = new Set(request.stateFilters);
     const producers = new Set(request.producerIdFilters);
     const beforeMs = durationMs < 0 ? Infinity : clock.wallMs() - durationMs;
-    const found = await mapAll(await broker.transactions.list(), turns, (id) => {
+    const found = await mapAll(await broker.transactions.list(), scheduler, (id) => {
       const { producerId, startedMs, transactionalId } = id;
       const transactionState = STATE_NAMES[id.state];
       const matches = (states.size === 0 || states.has(transactionState)) &&

@@ -99,10 +99,14 @@ export const Metadata = api({
   const mayCreate = () => allowAutoTopicCreation && created++ < CREATED_MAX;
   const isAll = topics === null || (version === 0 && topics.length === 0);
   const described = isAll
-    ? await mapAll(allTopics(broker), budgets.turns, (topic) => resultWithLeaders(broker, topic))
+    ? await mapAll(
+      allTopics(broker),
+      budgets.scheduler,
+      (topic) => resultWithLeaders(broker, topic),
+    )
     : await mapDistinct(
       topics,
-      budgets.turns,
+      budgets.scheduler,
       (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
       (topic) => resultFor(broker, topic, mayCreate),
     );
@@ -125,7 +129,7 @@ export const Metadata = api({
  */
 function rejectTopics(
   topics: readonly RequestedTopic[] | null,
-  { listener, parts: { self } }: Call,
+  { listener, deps: { self } }: Call,
 ) {
   // Clients would interpret an empty list as a cluster without topics.
   if (topics === null) {

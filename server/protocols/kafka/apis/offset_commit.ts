@@ -51,11 +51,11 @@ export const OffsetCommit = api({
       partitions: [{ partitionIndex: "int32", errorCode: "int16" }],
     }],
   },
-}, async (request, { broker, budgets: { turns } }) => {
+}, async (request, { broker, budgets: { scheduler } }) => {
   const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
   const member = { generation, memberId, instanceId: request.groupInstanceId };
   const commit = (batch: OffsetToCommit[]) => broker.groups.commit(groupId, member, batch);
-  return { topics: withCodes(topics, await commitAll(offsetsOf(topics), turns, commit)) };
+  return { topics: withCodes(topics, await commitAll(offsetsOf(topics), scheduler, commit)) };
 });
 
 /** Returns the offsets of a request, in request order. */
@@ -73,7 +73,7 @@ export function offsetsOf(topics: readonly Decoded<typeof TOPIC>[]): OffsetToCom
 /** Commits the offsets in chunks. Returns an error or `null` for each offset. */
 export async function commitAll(
   offsets: readonly OffsetToCommit[],
-  turns: Scheduler,
+  scheduler: Scheduler,
   commit: (batch: OffsetToCommit[]) => Promise<readonly unknown[]>,
 ): Promise<unknown[]> {
   const errors: unknown[] = [];
@@ -82,7 +82,7 @@ export async function commitAll(
       const batch = offsets.slice(errors.length, errors.length + COMMIT_BATCH_SIZE);
       if (errors.length > 0) {
         batch[0] = { ...batch[0]!, isContinuation: true };
-        await turns.next("request");
+        await scheduler.next("request");
       }
       errors.push(...await commit(batch));
     }

@@ -64,7 +64,7 @@ export const OffsetFetch = api({
   return {
     groups: await mapDistinct(
       groups,
-      call.budgets.turns,
+      call.budgets.scheduler,
       ({ groupId }) => groupId,
       async (group) => {
         const { groupId, memberEpoch: generation, memberId, topics } = group;

@@ -19,8 +19,8 @@ import {
   type Call,
   ERROR_CODES,
   errorFields,
+  type KafkaDeps,
   KafkaError,
-  type KafkaParts,
   mapAll,
   optional,
   type RequestTo,
@@ -125,7 +125,7 @@ function appendAll(all: readonly ProducedPartition[], call: Call): Promise<unkno
   if (all.length <= PARTITIONS_PER_STEP) return appendConcurrently(all);
   const { promise: haveBegun, resolve: onBegun } = Promise.withResolvers<void>();
   call.holdBack(haveBegun);
-  return mapAll(all, call.budgets.turns, (partition) => {
+  return mapAll(all, call.budgets.scheduler, (partition) => {
     const appended = new Promise<void>((resolve) => partition.append(resolve));
     if (partition === all.at(-1)) onBegun();
     return appended;
@@ -182,14 +182,14 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
         throw new KafkaError("INVALID_REQUIRED_ACKS", `invalid acks ${acks}: expected 0, 1 or all`);
       }
       if (omittedBytes !== undefined) {
-        validateBatchSize(omittedBytes, call.parts);
+        validateBatchSize(omittedBytes, call.deps);
         call.onSent(call.appends().postpone(partitionOf(this.#topic, this.index)));
         throw new UnavailableError(
           "batch not appended because other batches filled the request size limit: resend it in another request",
         );
       }
       const batch = records ?? new Uint8Array(0);
-      checkBatch(batch, call.parts);
+      checkBatch(batch, call.deps);
       const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
@@ -243,13 +243,13 @@ export function errorResult(index: number, error: unknown): PartitionResult {
 }
 
 /** Rejects a corrupt or oversized batch. */
-export function checkBatch(batch: Uint8Array, parts: KafkaParts): void {
-  validateBatchSize(batch.length, parts);
-  checkProducedBatch(batch, parts.crc32c);
+export function checkBatch(batch: Uint8Array, deps: KafkaDeps): void {
+  validateBatchSize(batch.length, deps);
+  checkProducedBatch(batch, deps.crc32c);
 }
 
-function validateBatchSize(lengthBytes: number, parts: KafkaParts): void {
-  const limitBytes = batchBytesMax(parts);
+function validateBatchSize(lengthBytes: number, deps: KafkaDeps): void {
+  const limitBytes = batchBytesMax(deps);
   if (lengthBytes <= limitBytes) return;
   const message = `batch of ${lengthBytes} bytes exceeds the limit of ${limitBytes} bytes`;
   throw new KafkaError("MESSAGE_TOO_LARGE", message);
@@ -269,6 +269,6 @@ export function recordOmitted(
 }
 
 /** Returns the maximum batch size, in bytes. */
-export function batchBytesMax({ maxFrameBytes }: Pick<KafkaParts, "maxFrameBytes">): number {
+export function batchBytesMax({ maxFrameBytes }: Pick<KafkaDeps, "maxFrameBytes">): number {
   return maxFrameBytes - REQUEST_HEAD_BYTES;
 }

@@ -51,7 +51,7 @@ export const AlterPartitionReassignments = api({
   allowReplicationFactorChange,
   errorCode: ERROR_CODES.NONE,
   errorMessage: null,
-  responses: await mapAll(mergeByName(topics), call.budgets.turns, async (topic) => {
+  responses: await mapAll(mergeByName(topics), call.budgets.scheduler, async (topic) => {
     const { errorCode, errorMessage }: ErrorFields = await outcomeOf(() =>
       reassign(topic, { allowReplicationFactorChange, call })
     );

@@ -222,7 +222,7 @@ async function acknowledgeAll(
       { topicId, partition, batches, result: results.of(topicId, partition) }
     ))
   ).filter(({ batches }) => batches.length > 0);
-  await mapAll(all, budgets.turns, async ({ result, batches, partition, topicId }) => {
+  await mapAll(all, budgets.scheduler, async ({ result, batches, partition, topicId }) => {
     result.acknowledged = await outcomeOf(async () => {
       const topic = await broker.topicName(topicId);
       if (topic === null || partition < 0) throw unknownTopic(topicId);

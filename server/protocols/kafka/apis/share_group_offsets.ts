@@ -60,7 +60,7 @@ export const DescribeShareGroupOffsets = api({
 }, async ({ groups }, call) => ({
   groups: await mapDistinct(
     groups,
-    call.budgets.turns,
+    call.budgets.scheduler,
     ({ groupId }) => groupId,
     async ({ groupId, topics }) => ({
       groupId,
@@ -86,7 +86,7 @@ async function offsetsOf(
     new UnavailableError("the partition leader is unavailable"),
     "read",
   );
-  return await mapDistinct(topics, budgets.turns, nameOf, async ({ partitions, topicName }) => {
+  return await mapDistinct(topics, budgets.scheduler, nameOf, async ({ partitions, topicName }) => {
     const topic = await requireTopic(broker, topicName).catch(() => null);
     const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
     const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];
@@ -137,26 +137,30 @@ export const AlterShareGroupOffsets = api({
       partitions: [{ partitionIndex: "int32", ...RESULT }],
     }],
   },
-}, ({ groupId: queue, topics }, { broker, budgets: { turns } }) =>
+}, ({ groupId: queue, topics }, { broker, budgets: { scheduler } }) =>
   outcomeOf(async () => {
     await requireEmptyGroup(broker, queue);
-    const responses = await mapAll(topics, turns, async ({ partitions, topicName: topic }) => {
+    const responses = await mapAll(topics, scheduler, async ({ partitions, topicName: topic }) => {
       const { topicId = NO_TOPIC_ID, ...created } = await outcomeOf(async () => {
         const { topicId } = await requireTopic(broker, topic);
         await broker.queues.create({ queue, topic }, { isShareGroup: true });
         return { topicId };
       }, "group");
-      const moved = await mapAll(partitions, turns, async ({ partitionIndex, startOffset }) => ({
-        partitionIndex,
-        ...topicId === NO_TOPIC_ID ? created : await outcomeOf(async () => {
-          if (partitionIndex < 0 || startOffset < 0) {
-            throw invalidRequest(
-              `invalid partition ${partitionIndex} or start offset ${startOffset}: must not be negative`,
-            );
-          }
-          await broker.queues.reset({ queue, topic, partition: partitionIndex }, startOffset);
-        }, "group"),
-      }));
+      const moved = await mapAll(
+        partitions,
+        scheduler,
+        async ({ partitionIndex, startOffset }) => ({
+          partitionIndex,
+          ...topicId === NO_TOPIC_ID ? created : await outcomeOf(async () => {
+            if (partitionIndex < 0 || startOffset < 0) {
+              throw invalidRequest(
+                `invalid partition ${partitionIndex} or start offset ${startOffset}: must not be negative`,
+              );
+            }
+            await broker.queues.reset({ queue, topic, partition: partitionIndex }, startOffset);
+          }, "group"),
+        }),
+      );
       return { topicName: topic, topicId, partitions: moved };
     }, 1);
     return { responses };
@@ -177,7 +181,7 @@ export const DeleteShareGroupOffsets = api({
   outcomeOf(async () => {
     await requireEmptyGroup(broker, queue);
     await requireShareGroup(broker, queue);
-    const responses = await mapAll(topics, budgets.turns, async ({ topicName }) => ({
+    const responses = await mapAll(topics, budgets.scheduler, async ({ topicName }) => ({
       topicName,
       ...await outcomeOf(async () => {
         const { topicId } = await requireTopic(broker, topicName);

@@ -39,7 +39,7 @@ export const TxnOffsetCommit = api({
     throttleTimeMs: { type: "int32", default: 0 },
     topics: [{ name: "string", partitions: [{ partitionIndex: "int32", errorCode: "int16" }] }],
   },
-}, async (request, { broker, budgets: { turns }, version }) => {
+}, async (request, { broker, budgets: { scheduler }, version }) => {
   const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
   const { producerEpoch: epoch, producerId, transactionalId } = request;
   const named = { generation, memberId, instanceId: request.groupInstanceId };
@@ -50,7 +50,7 @@ export const TxnOffsetCommit = api({
   };
   const errors = await commitAll(
     offsetsOf(topics),
-    turns,
+    scheduler,
     (offsets) =>
       broker.transactions.addOffsets({ transactionalId, producerId, epoch }, {
         ...requested,
